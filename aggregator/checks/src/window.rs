@@ -234,8 +234,8 @@ mod tests {
             (MaintenanceWindow { services: BTreeSet::new(), ..weekly() }, "window names 0"),
             (MaintenanceWindow { duration_seconds: 7 * 86_400, ..weekly() }, "duration is 604800 s"),
             (
-                MaintenanceWindow { duration_seconds: 86_400, ..on(&["sun", "mon"], None) },
-                "duration is 86400 s",
+                MaintenanceWindow { duration_seconds: 23 * 3_600, ..on(&["sun", "mon"], None) },
+                "duration is 82800 s, expected at most 22 hours",
             ),
             (on(&["monday"], None), "weekdays has `monday`"),
             (on(&["mon"], Some(1)), "window can repeat in only one way"),

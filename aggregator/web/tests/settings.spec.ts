@@ -179,6 +179,12 @@ test("plans a window on chosen weekdays, and moves it to a day of the month", as
 
   await button(row, "Edit").click();
   await expect(field(dialog, "Thu")).toBeChecked();
+  await select(dialog, "When").selectOption("Every day");
+  await submit(page, "Save");
+  await expect(row).toContainText("for 15m, daily at 03:00 UTC");
+
+  await button(row, "Edit").click();
+  await expect(select(dialog, "When")).toHaveValue("daily");
   await select(dialog, "When").selectOption("On a day of each month");
   await field(dialog, "Day of the month").fill("15");
   await submit(page, "Save");

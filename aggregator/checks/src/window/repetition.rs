@@ -9,6 +9,8 @@ use quorate_identity::registry::RegistryError;
 const WEEKDAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 /// Enough to pass a monthly occurrence that is running, or was ended early.
 const DAYS_SEARCHED: usize = 100;
+/// One hour remains on the day on which the clocks go forward.
+const GAP_HOURS: u32 = 2;
 const WEEKLY_HOURS_MAX: u32 = 6 * 24;
 const MONTHLY_HOURS_MAX: u32 = 27 * 24;
 
@@ -104,6 +106,6 @@ impl MaintenanceWindow {
         let offsets: Vec<u32> = self.chosen_days().map(|(offset, _)| offset).collect();
         let following = offsets.iter().copied().skip(1).chain(offsets.first().map(|first| first + 7));
         let days_apart = offsets.iter().zip(following).map(|(day, next)| next - day).min().unwrap_or(7);
-        (days_apart * 24 - 1).min(WEEKLY_HOURS_MAX)
+        (days_apart * 24 - GAP_HOURS).min(WEEKLY_HOURS_MAX)
     }
 }

@@ -14,7 +14,7 @@ import { StartMaintenanceDialog } from "../nodes/maintenance";
 import { secondsIn } from "../silences/duration-field";
 import { MatcherEditor, matchersOf } from "../silences/matcher-editor";
 import { submitSilence } from "../silences/silence-form";
-import { localMinute, repeats, ScheduleFields, type When } from "./schedule";
+import { REPEATING, localMinute, repeats, ScheduleFields, type When } from "./schedule";
 import {
   AnnouncementFields,
   CommentField,
@@ -58,7 +58,7 @@ export function MuteDialog({ matchers, onClose }: Props): JSX.Element {
   if (stop && node) return <StartMaintenanceDialog node={node} initial={stop} onClose={() => onClose()} />;
 
   // Only a window can repeat, and only a silence can match labels.
-  const offered: When[] = isByLabels ? ["now", "later"] : ["now", "later", "weekdays", "monthly"];
+  const offered: When[] = isByLabels ? ["now", "later"] : ["now", "later", ...REPEATING];
   const when = offered.includes(chosenWhen) ? chosenWhen : "later";
   // What is muted now is usually an outage, and a window would take that out of the uptime for good.
   const isPlanned = !isByLabels && (repeats(when) || (saysPlanned ?? when !== "now"));

@@ -7,7 +7,7 @@ import { TextField, VERBATIM } from "../admin/fields";
 import { secondsIn } from "../silences/duration-field";
 import type { MaintenanceWindow } from "./mutes";
 
-export type When = "now" | "later" | "weekdays" | "monthly";
+export type When = "now" | "later" | "daily" | "weekdays" | "monthly";
 
 type Schedule = Pick<
   Body<"/api/v1/maintenance-windows", "post">,
@@ -17,9 +17,12 @@ type Schedule = Pick<
 const WHENS: Record<When, string> = {
   now: "Now",
   later: "Once, at a set time",
+  daily: "Every day",
   weekdays: "On chosen weekdays",
   monthly: "On a day of each month",
 };
+
+export const REPEATING: When[] = ["daily", "weekdays", "monthly"];
 
 const WEEKDAYS = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 
@@ -67,17 +70,19 @@ export function ScheduleFields({ when, onChange, offered, hasZone, old }: Props)
 }
 
 export function repeats(when: When): boolean {
-  return when === "weekdays" || when === "monthly";
+  return REPEATING.includes(when);
 }
 
 export function whenOf(window: MaintenanceWindow): When {
   if (window.month_day) return "monthly";
-  return weekdaysOf(window).length > 0 ? "weekdays" : "later";
+  const days = weekdaysOf(window);
+  if (days.length === WEEKDAYS.length) return "daily";
+  return days.length > 0 ? "weekdays" : "later";
 }
 
 /** What `ScheduleFields` submitted, for a window. */
 export function scheduleOf(fields: Fields, when: When, old?: MaintenanceWindow): Schedule {
-  const weekdays = fields.all("weekdays");
+  const weekdays = when === "daily" ? WEEKDAYS.map((day) => day.toLowerCase()) : fields.all("weekdays");
   if (when === "weekdays" && weekdays.length === 0) throw new Error("Tick at least one weekday.");
 
   // The form rounds the start, so an unchanged one is not sent.

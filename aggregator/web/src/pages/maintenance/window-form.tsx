@@ -11,7 +11,7 @@ import { Dialog } from "../../components/dialog";
 import { Field, Form, type Fields } from "../../components/form";
 import type { MaintenanceWindow } from "./mutes";
 import { NamePicker } from "./name-picker";
-import { ScheduleFields, scheduleOf, whenOf, type When } from "./schedule";
+import { REPEATING, ScheduleFields, scheduleOf, whenOf, type When } from "./schedule";
 
 export interface Subjects {
   nodes: string[];
@@ -113,7 +113,7 @@ function WindowForm({ old, onSaved }: { old: MaintenanceWindow; onSaved: () => v
   return (
     <Form submit="Save" onSubmit={save}>
       <SubjectFields subjects={subjects} onChange={setSubjects} />
-      <ScheduleFields when={when} onChange={setWhen} offered={["later", "weekdays", "monthly"]} hasZone old={old} />
+      <ScheduleFields when={when} onChange={setWhen} offered={["later", ...REPEATING]} hasZone old={old} />
       <CommentField comment={old.comment} />
       <AnnouncementFields old={old} />
     </Form>
