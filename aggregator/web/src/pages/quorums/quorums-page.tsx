@@ -38,7 +38,7 @@ export function QuorumsPage(): JSX.Element {
   const unchecked = useUnchecked();
   const add = can("operator") && (
     <a class="button" href={hrefWith({ add: "other" })}>
-      Add by address
+      Add a quorum by address
     </a>
   );
 
