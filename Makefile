@@ -22,7 +22,7 @@ WEB_SOURCES := $(shell find $(WEB)/src -type f ! -name schema.d.ts) $(WEB)/index
 # The agent and the CLI can be built without Node.js.
 EMBED := $(if $(filter quorate-aggregator,$(PROGRAMS)),web)
 
-.PHONY: help web screenshots build package install uninstall demo demo-ha test test-services test-long release-check advisories unit integration semver test-upgrade test-install drill lab promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
+.PHONY: help web screenshots build package dist install uninstall demo demo-ha test test-services test-long release-check advisories unit integration semver test-upgrade test-install test-dist drill lab promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
 
 help: ## Lists these commands
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 21
@@ -40,8 +40,11 @@ build: $(EMBED) ## Builds the three programs, optimised, into target/release
 	$(CARGO_RELEASE) build $(RELEASE) --bin quorate --bin quorate-aggregator
 	$(CARGO_RELEASE) rustc $(RELEASE) --bin quorate-agent -- -Clto=fat
 
-package: $(BUILD) ## Writes .deb and .rpm packages and tarballs to target/package; FORMATS selects some
+package: $(BUILD) ## Writes .deb and .rpm packages and tarballs for this system to target/package; FORMATS selects some
 	deploy/package/build "$(BIN_DIR)" "$(TARGET)/package"
+
+dist: ## Writes them for glibc 2.28, x86-64 and arm64 to target/dist; ARCHES selects x86_64 or aarch64
+	deploy/package/build-portable $(ARCHES)
 
 # Under sudo, cargo is usually not on the path, and a build would leave files that only root can change.
 install: $(if $(SUDO_USER),,$(BUILD)) ## Installs PROGRAMS below DESTDIR and PREFIX (/usr/local)
@@ -95,7 +98,7 @@ semver: ## Fails if a public Rust item of a release has changed incompatibly
 
 # These build inside the throwaway root, so that the programs are linked against its C library.
 ifndef QUORATE_SERVICES
-test-upgrade test-install torture faults drill lab:
+test-upgrade test-install test-dist torture faults drill lab:
 	@.ci/services make --no-print-directory $@
 else
 test-upgrade: $(BUILD) ## Upgrades the last release, or the programs in OLD, while they run (needs root); pytest flags in TESTS
@@ -104,6 +107,9 @@ test-upgrade: $(BUILD) ## Upgrades the last release, or the programs in OLD, whi
 
 test-install: $(BUILD) ## Tests the packages, Ansible and cloud-init in systemd containers (needs root); pytest flags in TESTS
 	BIN="$(BIN_DIR)" .ci/test-install $(TESTS)
+
+test-dist: ## Tests the result of `make dist` under QEMU, on glibc 2.28 and on Debian 11 (needs root); pytest flags in TESTS
+	.ci/test-dist $(TESTS)
 
 torture: ## Tests data integrity under kills, power cuts and disk faults (needs root)
 	@.ci/torture

@@ -9,10 +9,11 @@ Usage: $0 [--uninstall] [quorate] [quorate-agent] [quorate-aggregator]
 
 Without names, installs the programs that are in BIN. Uninstalling keeps configuration and state.
 
-  PREFIX   Where to install [default: /usr/local]. Only /usr and /usr/local set up users and services.
-  DESTDIR  Stage the files below this directory, and change nothing else.
-  BIN      The directory with the programs [default: that of this script].
-  STRIP    The program that removes debug symbols [default: strip, if installed].
+  PREFIX      Where to install [default: /usr/local]. Only /usr and /usr/local set up users and services.
+  DESTDIR     Stage the files below this directory, and change nothing else.
+  BIN         The directory with the programs [default: that of this script].
+  NATIVE_BIN  If BIN is for another architecture: programs that write the manuals here.
+  STRIP       The program that removes debug symbols [default: strip, if installed].
 USAGE
 }
 
@@ -50,7 +51,7 @@ stage_program() {
   install -D -m 755 "$bin/$name" "$stage/bin/$name"
   "$strip" "$stage/bin/$name"
   mkdir "$work/manuals"
-  "$bin/$name" --write-manuals "$work/manuals"
+  "${NATIVE_BIN:-$bin}/$name" --write-manuals "$work/manuals"
   install -D -m 644 -t "$stage/share/man/man1" "$work/manuals"/*.1
   put "$work/manuals/$name.bash" "share/bash-completion/completions/$name"
   put "$work/manuals/_$name" "share/zsh/site-functions/_$name"

@@ -24,6 +24,30 @@ jobs:
 
   build:
     needs: version
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - name: Install the tools
+        run: |
+          rustup toolchain install "$RUST_VERSION" --profile minimal --target aarch64-unknown-linux-gnu
+          rustup default "$RUST_VERSION"
+          sudo apt-get update -qq
+          sudo apt-get install -y -qq dpkg-dev rpm
+      - run: make dist
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release-packages
+          path: target/dist
+          if-no-files-found: error
+
+  images:
+    needs: build
     strategy:
       matrix:
         include:
@@ -32,31 +56,22 @@ jobs:
     runs-on: ${{ matrix.runner }}
     env:
       ARCH: ${{ matrix.arch }}
-      BIN: target/portable/release
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
+      - uses: actions/download-artifact@v5
         with:
-          node-version: 22
-      - name: Install the tools
-        run: |
-          rustup toolchain install "$RUST_VERSION" --profile minimal
-          rustup default "$RUST_VERSION"
-          sudo apt-get update -qq
-          sudo apt-get install -y -qq dpkg-dev rpm
-      - run: deploy/package/build-portable
-      - run: deploy/package/build "$BIN" dist
-      - run: deploy/package/check-install dist
+          name: release-packages
+          path: target/dist
+      - run: deploy/package/check-install "target/dist/$(uname -m)"
       - name: Build the images
         run: |
-          deploy/docker/build "$BIN" "$ARCH"
+          for deb in "target/dist/$(uname -m)"/quorate-a*.deb; do dpkg-deb --extract "$deb" target/packaged; done
+          deploy/docker/build target/packaged/usr/bin "$ARCH"
           docker save --output "images-$ARCH.tar" "quorate-agent:$ARCH" "quorate-aggregator:$ARCH"
       - uses: actions/upload-artifact@v4
         with:
-          name: release-${{ matrix.arch }}
-          path: |
-            dist
-            images-*.tar
+          name: release-images-${{ matrix.arch }}
+          path: images-*.tar
           if-no-files-found: error
 
   test:
@@ -78,15 +93,15 @@ jobs:
       - uses: ./.github/actions/prepare
       - uses: actions/download-artifact@v5
         with:
-          name: release-amd64
-          path: target/artifact
+          name: release-packages
+          path: target/dist
       - name: Check the packaged programs
         run: |
-          for deb in target/artifact/dist/quorate-a*.deb; do dpkg-deb --extract "$deb" target/packaged; done
-          make release-check BIN=target/packaged/usr/bin PACKAGES=target/artifact/dist
+          for deb in target/dist/x86_64/quorate-a*.deb; do dpkg-deb --extract "$deb" target/packaged; done
+          make release-check BIN=target/packaged/usr/bin PACKAGES=target/dist/x86_64
 
   publish:
-    needs: [test, check]
+    needs: [test, check, images]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
@@ -112,7 +127,8 @@ jobs:
             docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
           done
       - name: Publish the packages
-        working-directory: dist
         run: |
-          sha256sum quorate-* > SHA256SUMS
+          mv {x86_64,aarch64}/quorate-* .
+          cat {x86_64,aarch64}/SHA256SUMS > SHA256SUMS
+          sha256sum --check SHA256SUMS
           gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." quorate-* SHA256SUMS
