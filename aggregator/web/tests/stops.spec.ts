@@ -91,7 +91,7 @@ test("a stop is refused while a member is dead, and reserves the node otherwise"
   await expect(verdict).toContainText(/must not stop.*store/);
   const viewer = await open("#/nodes", "viewer");
   await expect(viewer.getByRole("row", { name: /^db-2/ }).getByRole("cell").nth(2)).toContainText(/^no.*store/);
-  await expect(viewer.getByRole("row", { name: /^web-1/ })).toContainText(/degraded|alerting/);
+  await expect(viewer.getByRole("row", { name: /^web-1/ })).toContainText("degraded");
   await expectNoControls(viewer);
   await viewer.getByRole("link", { name: "db-2" }).click();
   await expect(region(viewer, "May it stop?")).toContainText("must not stop");

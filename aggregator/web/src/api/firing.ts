@@ -39,5 +39,6 @@ export function useCondition(label: "node" | "cluster"): (name: string, state: s
 
 function nodesOfFailedMembers(clusters: Cluster[]): Set<unknown> {
   const members = clusters.flatMap(({ quorums = [] }) => quorums).flatMap((quorum) => quorum.members);
-  return new Set(members.filter(({ state }) => FAILED_MEMBER.includes(state)).map(({ node }) => node));
+  const votes = clusters.flatMap(({ votes = [] }) => votes);
+  return new Set([...members, ...votes].filter(({ state }) => FAILED_MEMBER.includes(state)).map(({ node }) => node));
 }
