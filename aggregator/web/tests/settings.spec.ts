@@ -84,6 +84,15 @@ test("a paused rule stays listed until it is resumed", async ({ cluster, open })
   expect(await isEnabled()).toBe(false);
 
   const viewer = await open("#/rules", "viewer");
+  await viewer.route(/\/api\/v1\/alerts(\?|$)/, async (route) => {
+    const json = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...json, data: { ...json.data, alerts: [] } } });
+  });
+  await viewer.goto(cluster.url);
+  await viewer.getByRole("link", { name: "1 paused rule" }).click();
+  await expect(viewer.getByRole("link", { name: MARKUP })).toBeVisible();
+
+  await viewer.goto(`${cluster.url}#/rules`);
   await expectUsable(viewer);
   await expect(viewer.getByRole("button", { name: /^(Pause|Resume|Threshold)$/ })).toHaveCount(0);
   await expect(viewer.getByRole("link", { name: /^\d+ recording$/ })).toBeVisible();

@@ -185,6 +185,8 @@ test("a rollout restarts every member, the leader last, and can be paused", asyn
 test("a failed action halts a rollout, and a cancelled one is not green", async ({ open }) => {
   const page = await open("#/nodes/db-1", "operator");
   await expect(region(page, "May it stop?").locator(".heading .status")).toHaveText("may stop", { timeout: 45_000 });
+  await page.evaluate("location.hash = '#/rollouts/new'");
+  await expect(page.getByText("upgrade, reboot, restart, or another action")).toBeVisible();
   await startRollout(page, "upgrade");
   await expect(page.getByRole("alert")).toContainText("Halted:");
   await expect(page.getByRole("table", { name: "Turns" }).locator("pre")).toContainText("not here");

@@ -68,7 +68,8 @@ export function FleetPage(): JSX.Element {
       </div>
       <small class="muted">
         “May stop” is a forecast from the last reports: a node’s page asks the node itself. “No trend” means that no
-        disk is known to fill steadily, which takes some hours of data.
+        disk is known to fill steadily, which takes some hours of data. “Not reported” needs a current agent that has
+        run for three minutes on a host with dpkg or RPM; the demo’s agents report nothing.
       </small>
       {edited && (
         <EditNodeDialog node={edited} fleet={all.map((row) => row.node)} onClose={() => setEdited(undefined)} />

@@ -23,7 +23,7 @@ export function StopPanel({ from }: { from: Resource<StopVerdict> }): JSX.Elemen
 }
 
 function Reasons({ verdict }: { verdict: StopVerdict }): JSX.Element {
-  const { instances, obstacles, safe } = verdict;
+  const { instances, obstacles } = verdict;
   const reasons = withoutInstances(verdict.reasons, instances);
   const notes = withoutInstances(verdict.notes, instances);
   const unsettled = instances.filter((instance) => !isSettled(instance));
@@ -47,7 +47,6 @@ function Reasons({ verdict }: { verdict: StopVerdict }): JSX.Element {
           <Sentence text={printable(note)} />
         </p>
       ))}
-      {safe && instances.length === 0 && <p class="muted">It runs no service that others depend on.</p>}
       {settled.length > 0 && (
         <details>
           <summary>{count(settled.length, "service")} covered or accepted</summary>

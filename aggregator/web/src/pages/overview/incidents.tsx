@@ -32,10 +32,27 @@ export function Incidents(): JSX.Element {
   const fired = alerts.data?.filter(({ status }) => status !== "pending") ?? [];
   return (
     <Panel title="Incidents" actions={<a href={href(["alerts"])}>All alerts</a>}>
-      <Loaded from={alerts}>
-        {() => (fired.length === 0 ? <Empty title="No alerts are firing" /> : <IncidentList alerts={fired} />)}
-      </Loaded>
+      <Loaded from={alerts}>{() => (fired.length === 0 ? <NoAlerts /> : <IncidentList alerts={fired} />)}</Loaded>
     </Panel>
+  );
+}
+
+/** A paused rule may be why it is quiet. */
+function NoAlerts(): JSX.Element {
+  const rules = useResource("rule settings", (signal) => api("get", "/api/v1/alert-rules", { signal }), {
+    topics: ["alerts"],
+    everyMs: 60_000,
+  });
+  const paused = rules.data?.filter(({ enabled }) => !enabled) ?? [];
+  return (
+    <>
+      <Empty title="No alerts are firing" />
+      {paused.length > 0 && (
+        <p>
+          <a href={href(["rules"], { filter: "state=paused" })}>{count(paused.length, "paused rule")}</a> cannot fire.
+        </p>
+      )}
+    </>
   );
 }
 

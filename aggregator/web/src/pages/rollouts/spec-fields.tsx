@@ -6,21 +6,25 @@ import { Loaded } from "../../components/feedback";
 import { Field, type Fields } from "../../components/form";
 import { compareNames } from "../../format";
 import { parseLabels, SelectField, TextField, VERBATIM } from "../admin/fields";
-import type { Spec } from "./rollout";
+import { type Spec, useRollouts } from "./rollout";
 
+const BUILT_IN = ["upgrade", "reboot"];
 const SCOPES = { all: "All nodes", cluster: "One cluster", labels: "Nodes with labels", nodes: "Chosen nodes" };
 
 export function SpecFields(): JSX.Element {
   const [scope, setScope] = useState("all");
+  const earlier = useRollouts().data?.map(({ spec }) => spec.action ?? "") ?? [];
+  const actions = new Set([...BUILT_IN, ...earlier.filter((action) => action !== "guard")]);
   return (
     <>
       <div class="grid fit rollout-fields">
-        <Field label="Action" hint="upgrade, reboot, or an action that the hosts define.">
+        <Field label="Action" hint={`${[...actions].join(", ")}, or another action that the hosts define.`}>
           <input {...VERBATIM} name="action" list="rollout-actions" placeholder="upgrade" required />
         </Field>
         <datalist id="rollout-actions">
-          <option value="upgrade" />
-          <option value="reboot" />
+          {[...actions].map((action) => (
+            <option key={action} value={action} />
+          ))}
         </datalist>
         <Field label="Where">
           <select name="scope" value={scope} onChange={(event) => setScope(event.currentTarget.value)}>

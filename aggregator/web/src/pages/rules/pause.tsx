@@ -14,7 +14,7 @@ export function PauseOrResume({ listed }: { listed: ListedRule }): JSX.Element |
     <Action key={label} label={label} title={`${label} ${rule.name}?`} role="operator" onSubmit={toggle}>
       <p>
         {rule.enabled
-          ? "Its alerts resolve, and it fires for no node until it is resumed."
+          ? "Its alerts resolve, and receivers are told so. It fires for no node until it is resumed."
           : "It is evaluated again, and may fire at once."}
       </p>
     </Action>

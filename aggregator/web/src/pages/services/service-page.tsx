@@ -102,7 +102,7 @@ function targetFigures(target: Target, uptime?: Uptime): [string, ComponentChild
   );
   const budget = (
     <>
-      {budgetText(target)} <small class="muted">of {formatDuration(target.budget_seconds)}</small>
+      {budgetText(target)} <small class="muted">of {formatDuration(Math.round(target.budget_seconds))}</small>
     </>
   );
   return [
