@@ -178,6 +178,9 @@ pub(crate) enum Command {
     Maintenance(crate::command::maintenance::Args),
     /// Print a one-time login link for the web UI
     Web(crate::command::web::Args),
+    /// Give an AI assistant read-only tools, over the Model Context Protocol
+    #[command(after_help = crate::command::mcp::SETUP)]
+    Mcp,
     /// Show the audit log of changes and denied requests
     Audit(crate::command::audit::Args),
     /// Back up a running aggregator, for restoring on another host

@@ -24,6 +24,7 @@ pub(crate) mod incidents;
 pub(crate) mod logs;
 pub(crate) mod maintenance;
 pub(crate) mod map;
+pub(crate) mod mcp;
 pub(crate) mod node;
 pub(crate) mod nodes;
 pub(crate) mod notices;
@@ -135,6 +136,7 @@ async fn dispatch(
         Command::Maintenance(args) => maintenance::run(args, &connect().await?, output).await,
         Command::Notices(args) => notices::run(args, &connect().await?, output).await,
         Command::Web(args) => web::run(args, &connect().await?, output).await,
+        Command::Mcp => mcp::run(&cli.global, output).await,
         Command::Audit(args) => audit::run(&args, &connect().await?, output).await,
         Command::Backup(args) if args.verify => backup::verify(&args, output),
         Command::Backup(args) => backup::run(&args, &connect().await?, output).await,

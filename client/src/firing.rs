@@ -20,6 +20,7 @@ const ALWAYS_FIRING: [&str; 2] = ["Watchdog", "DeadMansSwitch"];
 /// The highest severity of the firing and acknowledged alerts: of all, by node and by cluster.
 #[derive(Debug, Default)]
 pub(crate) struct Firing {
+    is_unread: bool,
     any: Option<Severity>,
     nodes: BTreeMap<String, Severity>,
     clusters: BTreeMap<String, Severity>,
@@ -71,7 +72,21 @@ impl Firing {
     /// Reads the alerts. Health is worth showing without them, so a failure gives none.
     pub(crate) async fn read(conn: &Connection) -> Firing {
         let filter = AlertFilter { states: STATES.to_vec(), limit: ALERTS_MAX, ..AlertFilter::default() };
-        conn.alerts(&filter).await.map(|list| Firing::of(&list.alerts)).unwrap_or_default()
+        match conn.alerts(&filter).await {
+            Ok(list) => Firing::of(&list.alerts),
+            Err(_) => Firing { is_unread: true, ..Firing::default() },
+        }
+    }
+
+    /// Why a healthy state does not mean that all is well.
+    pub(crate) fn caveat(&self) -> Option<String> {
+        if self.is_unread {
+            return Some("the alerts could not be read, and `healthy` does not account for them".to_owned());
+        }
+        let severity = self.any?.word();
+        Some(format!(
+            "alerts fire, up to severity {severity}, and `healthy` does not account for them: see `alerts`"
+        ))
     }
 
     pub(crate) fn node(&self, node: &Node) -> Condition {

@@ -2,8 +2,11 @@
 //!
 //! Chooses colour and character set, never content. A closed pipe is not a failure: see [`is_closed_pipe`].
 
+mod capture;
 mod csv;
 mod yaml;
+
+pub(crate) use capture::captured;
 
 use crate::cli::Format;
 use crate::mark::Marks;
@@ -19,6 +22,7 @@ pub(crate) struct Output {
     results: Box<dyn Write + Send>,
     messages: Box<dyn Write + Send>,
     format: Format,
+    is_for_tool: bool,
     color: bool,
     marks: Marks,
     progress: ProgressBar,
@@ -47,6 +51,7 @@ impl Output {
             results,
             messages,
             format,
+            is_for_tool: false,
             color: false,
             marks,
             progress: ProgressBar::hidden(),
@@ -62,6 +67,23 @@ impl Output {
     /// Overrides the colour and character settings.
     pub(crate) fn with_look(self, color: bool, marks: Marks) -> Output {
         Output { color, marks, ..self }
+    }
+
+    /// Marks the output as the reply of an MCP tool.
+    pub(crate) fn for_tool(self) -> Output {
+        Output { is_for_tool: true, ..self }
+    }
+
+    /// Whether the output is the reply of an MCP tool.
+    pub(crate) fn is_for_tool(&self) -> bool {
+        self.is_for_tool
+    }
+
+    /// Tells the caller of a tool what otherwise only the table shows.
+    pub(crate) fn warn_tool(&mut self, warning: Option<String>) {
+        if self.is_for_tool {
+            self.warn(warning.as_slice());
+        }
     }
 
     /// The format chosen with `--output`.
@@ -220,36 +242,8 @@ fn escape_json(json: &str) -> String {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    pub(crate) use super::captured;
     use super::*;
-    use std::sync::{Arc, Mutex};
-
-    /// A stream that a test can read.
-    #[derive(Clone, Default)]
-    pub(crate) struct Captured(Arc<Mutex<Vec<u8>>>);
-
-    impl Captured {
-        /// What was written so far.
-        pub(crate) fn text(&self) -> String {
-            String::from_utf8(self.0.lock().unwrap().clone()).unwrap()
-        }
-    }
-
-    impl Write for Captured {
-        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            self.0.lock().unwrap().extend(bytes);
-            Ok(bytes.len())
-        }
-
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
-
-    /// Returns an output and its captured result and message streams.
-    pub(crate) fn captured(format: Format) -> (Output, Captured, Captured) {
-        let (results, messages) = (Captured::default(), Captured::default());
-        (Output::to(Box::new(results.clone()), Box::new(messages.clone()), format), results, messages)
-    }
 
     #[test]
     fn json_escapes_control_characters_losslessly() {

@@ -18,6 +18,7 @@ mod grpc;
 mod host_paths;
 mod identity;
 mod liveness;
+mod mcp;
 mod membership;
 mod once;
 mod outage;

@@ -34,6 +34,7 @@ pub mod http;
 pub mod kubernetes;
 pub mod launch;
 pub mod loki;
+pub mod mcp;
 pub mod measure;
 pub mod netns;
 pub mod pair;

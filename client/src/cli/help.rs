@@ -6,7 +6,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Monitor", &["status", "top", "watch", "nodes", "node", "services", "map", "quorum", "targets"]),
     ("Do planned work", &["rollout", "maintenance", "stops"]),
     ("Respond to alerts", &["alerts", "incidents", "why", "ack", "resolve", "silence", "explain", "notices"]),
-    ("Investigate", &["query", "logs", "events", "ps", "snapshot", "gaps", "check", "dashboards"]),
+    ("Investigate", &["query", "logs", "events", "ps", "snapshot", "gaps", "check", "dashboards", "mcp"]),
     ("Set up alerting", &["rules", "plan", "notify", "routes", "status-page"]),
     ("Administer", &["aggregator", "doctor", "token", "users", "audit", "backup"]),
     ("Get started", &["demo", "enroll", "web", "check-config", "completions", "version"]),

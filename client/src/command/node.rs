@@ -100,7 +100,9 @@ async fn picture(
     }
 
     let health = conn.health(&node.node.cluster).await?;
-    let condition = Firing::read(conn).await.node(&node.node);
+    let firing = Firing::read(conn).await;
+    let condition = firing.node(&node.node);
+    output.warn_tool(firing.caveat());
 
     if spots.is_none() && output.format() != Format::Csv {
         *spots = Some(super::blind_spots::of_node(conn, &node.node.name).await);

@@ -92,6 +92,8 @@ pub(crate) async fn list(filter: &Filter, conn: &Connection, output: &mut Output
     // Ages use the aggregator's clock, which produced the timestamps.
     let (health, mut list) = tokio::try_join!(conn.health(cluster), conn.nodes(cluster))?;
     let firing = Firing::read(conn).await;
+    output.warn_tool(firing.caveat());
+
     let has_nodes = !list.nodes.is_empty();
     list.nodes.retain(|node| {
         filter.labels.iter().all(|(name, value)| node.labels.get(name).map_or("", String::as_str) == value)

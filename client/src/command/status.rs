@@ -39,6 +39,8 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     };
 
     let firing = Firing::read(conn).await;
+    output.warn_tool(firing.caveat());
+
     match output.format() {
         Format::Csv => output.show(&without_quorums(&report), |_, _| Vec::new())?,
         _ => output.show(&report, |report, marks| {

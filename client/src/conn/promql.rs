@@ -21,6 +21,15 @@ pub(crate) struct PromqlQuery {
 impl Connection {
     /// Evaluates a PromQL expression.
     pub(crate) async fn evaluate(&self, query: PromqlQuery) -> Result<view::PromqlResult, CallError> {
+        self.evaluate_within(query, MESSAGE_BYTES_MAX).await
+    }
+
+    /// As [`Connection::evaluate`], but the aggregator refuses a result of more than `bytes_max`.
+    pub(crate) async fn evaluate_within(
+        &self,
+        query: PromqlQuery,
+        bytes_max: usize,
+    ) -> Result<view::PromqlResult, CallError> {
         let [time, start, end] = [query.time, query.start, query.end].map(|at| at.map(|at| timestamp(at.0)));
         let [step, last] = [query.step, query.last].map(|span| span.and_then(|span| span.try_into().ok()));
         let request = self.request(v1::EvaluateRequest {
@@ -32,7 +41,7 @@ impl Connection {
             last,
             limit: query.limit.unwrap_or(0),
             resolution: v1::Resolution::from(query.resolution).into(),
-            response_bytes_max: u32::try_from(MESSAGE_BYTES_MAX).unwrap_or(0),
+            response_bytes_max: u32::try_from(bytes_max).unwrap_or(0),
         });
         self.call("query", self.query().evaluate(request)).await.map(result)
     }

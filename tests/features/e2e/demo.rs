@@ -141,13 +141,37 @@ async fn demo_link_logs_in_more_than_once() {
 #[tokio::test]
 #[ignore = "needs minutes"]
 async fn long_demo_tells_its_stories_with_the_sample_store() {
-    check_stories("sample").await;
+    check_stories(tempfile::tempdir().unwrap().path(), "sample").await;
 }
 
 #[tokio::test]
-#[ignore = "needs minutes, and etcd"]
+#[ignore = "needs minutes, etcd and Python"]
 async fn long_demo_tells_its_stories_with_etcd() {
-    check_stories("etcd").await;
+    let dir = tempfile::tempdir().unwrap();
+    tokio::join!(check_stories(dir.path(), "etcd"), check_assistant(dir.path()));
+}
+
+/// The official MCP client finds the refused stop and the bad deploy through `quorate mcp`.
+async fn check_assistant(dir: &Path) {
+    until_printed(dir, "Ctrl-C stops everything").await;
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("harness/python/assistant.py");
+    let (client, config) = (programs!().client, dir.join("work/client.toml"));
+    let args = [script.as_os_str(), client.as_os_str(), config.as_os_str()];
+    let mut assistant = Process::start(dir, "assistant", "python3".as_ref(), &args);
+
+    until_printed(dir, "Deployed shop").await;
+    assert!(assistant.ended().await.success(), "{}", assistant.log());
+    let found = first_line(&dir.join("assistant.out")).await;
+    for (pointer, expect) in [
+        ("/tools/0", "health"),
+        ("/stop/reasons/0", "etcd"),
+        ("/why/candidates/0/text", "deployed 2.4.0"),
+        ("/events/events/0/text", "deployed 2.4.0"),
+        ("/logs/lines/0/line", "2.4.0"),
+    ] {
+        let text = found.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
+        assert!(text.contains(expect), "{pointer}: {found}");
+    }
 }
 
 /// A stop is refused and then allowed, and the leader's turn comes last.
@@ -169,14 +193,14 @@ async fn check_maintenance(dir: &Path) {
     assert!(out.lines().any(|line| line.contains(last) && line.contains("leader")), "{last}: {out}");
 }
 
-async fn check_stories(store: &str) {
-    let (dir, programs) = (tempfile::tempdir().unwrap(), programs!());
-    let work = dir.path().join("work");
-    let demo = start_demo(dir.path(), &["--store", store]);
-    check_maintenance(dir.path()).await;
+async fn check_stories(dir: &Path, store: &str) {
+    let programs = programs!();
+    let work = dir.join("work");
+    let demo = start_demo(dir, &["--store", store]);
+    check_maintenance(dir).await;
 
-    until_printed(dir.path(), "Deployed shop").await;
-    let out = until_printed(dir.path(), "Rolling back in").await;
+    until_printed(dir, "Deployed shop").await;
+    let out = until_printed(dir, "Rolling back in").await;
     let answer = out.lines().skip_while(|line| *line != "$ quorate why gateway").nth(1).unwrap_or_default();
     assert!(answer.starts_with("Probable cause: ") && answer.contains("deployed 2.4.0"), "{out}");
     assert_eq!(answer.matches('←').count(), 2, "{out}");
@@ -187,10 +211,10 @@ async fn check_stories(store: &str) {
         );
     }
     // Connections without an owner would appear after a minute.
-    until_printed(dir.path(), "Rolled shop back").await;
+    until_printed(dir, "Rolled shop back").await;
     let config = work.join("client.toml");
     let args = [OsStr::new("map"), OsStr::new("--config"), config.as_os_str()];
-    let map = Process::run(dir.path(), "map", &programs.client, &args).await;
+    let map = Process::run(dir, "map", &programs.client, &args).await;
     assert!(map.stdout.contains("reports on n2") && !map.stdout.contains("unknown program"), "{map:?}");
     demo.stop().await;
 }

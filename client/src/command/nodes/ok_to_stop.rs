@@ -29,6 +29,7 @@ pub(super) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     if args.strict {
         safety.require_strict()?;
     }
+    output.warn_tool(harm(&safety).map(|harm| format!("the stop {harm}")));
     report(&safety, &headline(&safety, &args.names.join(", ")), output)
 }
 

@@ -14,6 +14,8 @@ use crate::view::{
 };
 use std::time::Duration;
 
+/// About 100,000 samples, of which a reply has room for a few hundred.
+const TOOL_RESULT_BYTES_MAX: usize = 2 << 20;
 const EXAMPLES: &str = "\
 Examples:
   quorate query promql 'topk(5, node_load1)'
@@ -52,7 +54,14 @@ pub(crate) struct Args {
 }
 
 pub(super) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
-    show(&conn.evaluate(query(args, conn).await?).await?, output)?;
+    let query = query(args, conn).await?;
+    let result = if output.is_for_tool() {
+        conn.evaluate_within(query, TOOL_RESULT_BYTES_MAX).await?
+    } else {
+        conn.evaluate(query).await?
+    };
+
+    show(&result, output)?;
     Ok(0)
 }
 

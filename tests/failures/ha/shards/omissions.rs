@@ -4,7 +4,9 @@ use super::fleet::{Fleet, column};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::current::{self, rule_service_client::RuleServiceClient};
 use quorate_proto::v1::{self, log_service_client::LogServiceClient};
+use quorate_tests::mcp::Session;
 use quorate_tests::pair::until_leading;
+use quorate_tests::programs;
 use quorate_tests::wait::{eventually, require};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -91,6 +93,19 @@ pub(super) async fn every_partial_result_names_the_other_shard(fleet: &Fleet) {
     assert!(tail.status == 400 && tail.body.starts_with("shard east has these logs"), "{}", tail.body);
     grpc_responses_name_the_other_shard(fleet).await;
     commands_warn_once(fleet).await;
+    each_tool_call_has_its_own_warnings(fleet).await;
+}
+
+async fn each_tool_call_has_its_own_warnings(fleet: &Fleet) {
+    let mut session = Session::start(&programs!().client, &fleet.main.ports.grpc, &fleet.main.admin()).await;
+    for (tool, arguments) in [("services", json!({})), ("logs", json!({"query": "a"}))] {
+        let reply = session.call(tool, arguments).await;
+        assert!(reply["messages"].to_string().contains("east"), "{tool}: {reply}");
+    }
+
+    let node = session.call("promql", json!({"query": r#"quorate_node_up{node="db1"}"#})).await;
+    assert_eq!(node["result"]["series"][0]["labels"]["node"], "db1", "{node}");
+    assert_eq!(node["messages"], json!([]));
 }
 
 async fn commands_warn_once(fleet: &Fleet) {
