@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Error messages match Prometheus', because clients depend on them. An endpoint that Quorate does not have returns an
-//! error, never an empty or made-up result.
+//! error. Exemplars are always empty.
 
 pub(crate) mod alertmanagers;
 mod api;

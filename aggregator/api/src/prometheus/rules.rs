@@ -124,7 +124,7 @@ pub(crate) struct Alerting {
         ("file[]" = Option<Vec<String>>, Query, description = "Filter by file"),
         ("exclude_alerts" = Option<bool>, Query, description = "Leave out the alerts"),
         ("match[]" = Option<Vec<String>>, Query, description = "Selectors for a rule's own labels; any one must match"),
-        ("group_limit" = Option<u32>, Query, description = "Maximum number of groups; 0 for all"),
+        ("group_limit" = Option<u64>, Query, description = "Maximum number of groups; 0 for all"),
         ("group_next_token" = Option<String>, Query, description = "The `groupNextToken` of the previous page"),
     ),
     responses((status = 200, body = Success<RuleGroups>), CommonErrors))]

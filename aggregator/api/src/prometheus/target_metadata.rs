@@ -50,8 +50,7 @@ pub(crate) async fn list(
     parameters: Parameters,
 ) -> Result<JsonResponse, Failure> {
     let mut listing = Listing::new(&parameters)?;
-    let host_series = Selector::parse(&LabelSet::new(host_job::labels()).to_string());
-    let host_series = host_series.map_err(|error| Failure::new(FailureKind::Internal, error.to_string()))?;
+    let host_series = host_series(listing.metric.clone())?;
 
     let own = api.clone();
     api.answer(Weight::Light, &parameters, move |work| {
@@ -74,11 +73,28 @@ pub(crate) async fn list(
     .await
 }
 
+/// Selects the host series of one metric, or of all.
+fn host_series(metric: Option<String>) -> Result<Selector, Failure> {
+    let all = Selector::parse(&LabelSet::new(host_job::labels()).to_string());
+    let all = all.map_err(|error| Failure::new(FailureKind::Internal, error.to_string()))?;
+
+    let mut selection = all.selection().clone();
+    selection.name = metric;
+    Ok(selection.into())
+}
+
+/// Unlike a query, `match_target` may have only negative matchers. The parser accepts those after a metric name.
+fn parse_match_target(text: &str) -> Result<Selector, Failure> {
+    if !text.trim_start().starts_with('{') {
+        return Err(invalid("match_target", r#"expected label matchers, such as {job="node"}"#));
+    }
+    Selector::parse(&format!("_{text}")).map_err(|error| invalid("match_target", error))
+}
+
 impl Listing {
     fn new(parameters: &Parameters) -> Result<Listing, Failure> {
-        let match_target = parameters.get("match_target").map(Selector::parse).transpose();
         Ok(Listing {
-            match_target: match_target.map_err(|error| invalid("match_target", error))?,
+            match_target: parameters.get("match_target").map(parse_match_target).transpose()?,
             metric: parameters.get("metric").map(str::to_owned),
             targets_left: parameters.limit("limit")?,
             entries: Vec::new(),
@@ -94,6 +110,7 @@ impl Listing {
         host_series: &Selector,
         budget: &mut Budget<'_>,
     ) -> Result<(), Error> {
+        budget.check()?;
         let labels = LabelSet::new(target::agent(api, node).labels);
         if !self.wants_target(&labels) {
             return Ok(());
@@ -101,10 +118,8 @@ impl Listing {
 
         let mut metrics = Metrics::new();
         for (_, spec) in host_series.select(&*api.store, &node.member) {
-            if self.wants_metric(&spec.metric.name) {
-                let name = spec.metric.name.to_string();
-                metrics.entry(name).or_insert_with(|| MetadataEntry::of(&spec.metric));
-            }
+            let name = spec.metric.name.to_string();
+            metrics.entry(name).or_insert_with(|| MetadataEntry::of(&spec.metric));
         }
         self.add(&labels, &metrics, budget)
     }
@@ -116,6 +131,11 @@ impl Listing {
         records: &Records,
         budget: &mut Budget<'_>,
     ) -> Result<(), Error> {
+        budget.check()?;
+        if self.is_truncated {
+            return Ok(());
+        }
+
         let metrics_by_job = self.metrics_by_job(records);
         let mut targets = records.view::<TargetReport>();
         targets.refresh();
@@ -146,7 +166,11 @@ impl Listing {
     }
 
     fn wants_target(&self, labels: &LabelSet) -> bool {
-        !self.is_truncated && self.match_target.as_ref().is_none_or(|it| it.selection().matches(labels))
+        if self.is_truncated {
+            return false;
+        }
+        let Some(selector) = &self.match_target else { return true };
+        selector.selection().all(|matcher| matcher.is_match(labels.get(&matcher.name)))
     }
 
     fn wants_metric(&self, name: &str) -> bool {
@@ -155,7 +179,6 @@ impl Listing {
 
     /// A target without a wanted metric does not count towards the limit.
     fn add(&mut self, labels: &LabelSet, metrics: &Metrics, budget: &mut Budget<'_>) -> Result<(), Error> {
-        budget.check()?;
         if metrics.is_empty() {
             return Ok(());
         }

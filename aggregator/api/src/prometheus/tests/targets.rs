@@ -48,8 +48,7 @@ async fn a_target_that_is_up_has_the_metadata_of_its_job() {
         let target = json!({"job": "shop", "instance": instance});
         json!({"target": target, "metric": "orders", "type": "counter", "help": "Orders.", "unit": ""})
     };
-    let queue =
-        json!({"job": "queue", "instance": "d", "node": "n1", "cluster": "default", "zone": "rack-a"});
+    let queue = json!({"job": "queue", "instance": "d", "node": "n1", "cluster": "default"});
     let depth = json!({"target": queue, "metric": "depth", "type": "gauge", "help": "", "unit": ""});
     assert_eq!(scraped, json!([orders("a"), orders("b"), depth]));
 }
@@ -57,8 +56,7 @@ async fn a_target_that_is_up_has_the_metadata_of_its_job() {
 #[tokio::test]
 async fn an_agent_has_the_metadata_of_its_host_series() {
     let path = "/api/v1/targets/metadata?match_target=%7Binstance=%22n1%22%7D&metric=node_cpu_seconds_total";
-    let target =
-        json!({"job": "quorate", "instance": "n1", "node": "n1", "cluster": "default", "zone": "rack-a"});
+    let target = json!({"job": "quorate", "instance": "n1", "node": "n1", "cluster": "default"});
     let help = "CPU time spent in each mode.";
     let expect = json!([{"target": target, "type": "counter", "help": help, "unit": "seconds"}]);
     assert_eq!(client().data(path).await, expect);
