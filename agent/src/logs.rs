@@ -21,7 +21,7 @@ use quorate_tail::{Collector, LogsConfig, Settings, Spool};
 use rustls::ClientConfig;
 use stall::StallReporter;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 use std::{io, thread};
@@ -31,7 +31,10 @@ use tokio::time::MissedTickBehavior;
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const OPEN_RETRY: Duration = Duration::from_secs(5);
 /// The collector may be stuck on a hung mount, and has nothing to save that a restart needs.
-const STOP_WAIT: Duration = Duration::from_secs(1);
+const STOP_WAIT: Duration = Duration::from_secs(2);
+/// How long a stop waits for the last lines to be stored. The host may never return to send them.
+const DRAIN_WAIT: Duration = Duration::from_millis(500);
+const DRAIN_POLL: Duration = Duration::from_millis(5);
 
 /// What log collection needs from the agent.
 #[derive(Clone)]
@@ -55,6 +58,19 @@ struct Shared {
     /// The spool may have new batches.
     committed: Notify,
     skew: Skew,
+    /// How long the aggregator lets lines gather, by its last reply.
+    linger_ms: AtomicU32,
+}
+
+impl Shared {
+    /// Waits briefly until the aggregator has every batch.
+    fn drain(&self, clock: &dyn Clock) {
+        let deadline = clock.now().boot + DRAIN_WAIT;
+        let is_drained = || self.spool.lock().is_ok_and(|spool| spool.is_drained());
+        while !is_drained() && clock.now().boot < deadline {
+            thread::park_timeout(DRAIN_POLL);
+        }
+    }
 }
 
 impl Logs {
@@ -114,12 +130,14 @@ impl Logs {
     ) -> io::Result<()> {
         let sleep = |span| woken.recv_timeout(span) != Err(mpsc::RecvTimeoutError::Disconnected);
         let Some(spool) = self.open_spool(sleep) else { return Ok(()) };
-        let shared =
-            Arc::new(Shared { spool, committed: Notify::new(), skew: Skew::new(self.certificate_begins) });
+        let skew = Skew::new(self.certificate_begins);
+        let shared = Arc::new(Shared { spool, committed: Notify::new(), skew, linger_ms: AtomicU32::new(0) });
         let shipper = ship::Shipper::new(self.clone(), shared.clone());
         let stop = shutdown.clone();
+        let (_collecting, collected) = oneshot::channel();
         drop(spawn("logs-send", shutdown, move || {
-            tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(shipper.run(stop));
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            runtime.block_on(shipper.run(stop, collected));
             Ok(())
         }));
 
@@ -134,6 +152,7 @@ impl Logs {
         let mut report_at = started.boot;
         let mut cpu = Duration::ZERO;
         let mut listener_cpu = Duration::ZERO;
+        let mut is_stopping = false;
         loop {
             if config.has_changed().unwrap_or(false)
                 && let Ok(settings) = settings(&mut config)
@@ -146,6 +165,8 @@ impl Logs {
             let mut exports = if skew_ns.is_some() { self.otlp.take() } else { Vec::new() };
             exports.retain(|export| collector.receive(export.batch(), now, skew_ns.unwrap_or(0)));
 
+            let linger_ms = if is_stopping { 0 } else { shared.linger_ms.load(Ordering::Relaxed) };
+            collector.set_linger(Duration::from_millis(linger_ms.into()));
             let pause = collector.step(now, skew_ns);
             exports.into_iter().for_each(LogExport::confirm);
             shared.committed.notify_one();
@@ -160,10 +181,12 @@ impl Logs {
             let total = collector.listener_cpu_time();
             self.samples.add_log_cpu(total.saturating_sub(std::mem::replace(&mut listener_cpu, total)));
 
-            if !sleep(pause) {
+            if is_stopping {
+                shared.drain(&*self.clock);
                 collector.stop();
                 return Ok(());
             }
+            is_stopping = !sleep(pause);
         }
     }
 

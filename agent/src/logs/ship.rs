@@ -16,8 +16,10 @@ use quorate_proto::status::reason;
 use quorate_tail::Spool;
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tokio_stream::StreamExt;
 use tonic::metadata::MetadataMap;
@@ -25,6 +27,8 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 const IN_FLIGHT_MAX: usize = 4;
+/// The longest time that lines gather, whatever the aggregator allows.
+const LINGER_MS_MAX: u32 = 1_500;
 /// Enough for the largest batch on a slow link. Keepalives detect a dead connection sooner.
 const ACK_DEADLINE: Duration = Duration::from_secs(90);
 /// A connection is renewed after this time, which measures the clocks again and picks up a renewed certificate.
@@ -78,22 +82,30 @@ impl Shipper {
         }
     }
 
-    /// Sends until shutdown.
-    pub(crate) async fn run(mut self, shutdown: Shutdown) {
-        let rounds = async { while self.round().await.is_some() {} };
+    /// Sends until the collector has ended.
+    pub(crate) async fn run(mut self, shutdown: Shutdown, collected: oneshot::Receiver<()>) {
+        let rounds = async { while self.round(&shutdown).await.is_some() {} };
         tokio::select! {
             () = rounds => {}
-            () = shutdown.asked() => {}
+            _ = collected => {}
         }
     }
 
     /// Uses one connection, and pauses if it failed. `None` if the agent is stopping.
-    async fn round(&mut self) -> Option<()> {
+    async fn round(&mut self, shutdown: &Shutdown) -> Option<()> {
         let address = self.logs.status.wait_for(|status| status.peer.is_some()).await.ok()?.peer.clone()?;
         let mut status = self.logs.status.clone();
 
+        let moved = async {
+            SendStatus::moved(&mut status, &address).await;
+            // At a stop, the session ends before the last lines are sent.
+            if shutdown.is_asked() {
+                std::future::pending::<()>().await;
+            }
+        };
+
         let sent = tokio::select! {
-            () = SendStatus::moved(&mut status, &address) => Ok(()),
+            () = moved => Ok(()),
             sent = self.send(&address) => sent,
         };
         let Err(ended) = sent else { return Some(()) };
@@ -188,6 +200,7 @@ impl Shipper {
     }
 
     fn record(&self, reply: &ShipHeldLogsResponse, sequence: u64, now: Now) {
+        self.shared.linger_ms.store(reply.linger_ms.min(LINGER_MS_MAX), Ordering::Relaxed);
         match call::hold_back(reply) {
             Some(report) => self.spool().hold_back(sequence, report, now.wall.0),
             None => self.spool().acknowledge(sequence, now.wall.0),

@@ -2,6 +2,8 @@
 
 mod files;
 mod metrics;
+#[cfg(test)]
+mod tests;
 mod worker;
 
 use crate::journal::JournalSource;
@@ -35,6 +37,10 @@ pub struct Collector {
     otlp_labels: Option<Labels>,
     otlp: Senders,
     sink: Sink,
+    /// The shortest time between commits of lines that can wait. Each commit rewrites a page on both disks.
+    linger: Duration,
+    /// When records were last committed; `None` if the next ones must not wait.
+    committed_at: Option<BootTime>,
     checkpoint_at: BootTime,
     is_spool_failing: bool,
     /// When the pause because of a full spool was last logged.
@@ -56,6 +62,8 @@ impl Collector {
             otlp_labels: None,
             otlp: Senders::default(),
             sink: Sink::new(now),
+            linger: Duration::ZERO,
+            committed_at: None,
             checkpoint_at: now.boot,
             is_spool_failing: false,
             warned: None,
@@ -75,6 +83,12 @@ impl Collector {
         self.spool_bytes_max = settings.spool_bytes_max;
         self.sink.redactor = settings.redactor;
         self.series = None;
+        self.committed_at = None;
+    }
+
+    /// Lets lines gather for this long before they are committed, if a restart of the agent would read them again.
+    pub fn set_linger(&mut self, linger: Duration) {
+        self.linger = linger;
     }
 
     /// Does a bounded amount of work, and returns how long to wait before the next step.
@@ -96,7 +110,13 @@ impl Collector {
 
         self.sink.is_paused = !may_read;
         let has_more = self.collect(may_read);
-        self.sink.seal();
+        if has_more || !self.may_wait(now.boot) {
+            self.sink.seal();
+        }
+        if !self.sink.sealed.is_empty() {
+            self.committed_at = Some(now.boot);
+        }
+
         let mut spool = lock(&self.spool);
         spool.commit(&mut self.sink.sealed);
 
@@ -125,6 +145,9 @@ impl Collector {
             return false;
         }
         let Some(configured) = self.otlp_labels.as_ref() else { return false };
+
+        // The sender gets its answer after the next step.
+        self.committed_at = None;
         for (stream, entry) in batch.entries() {
             let own = &batch.streams()[stream];
             let labels: Vec<_> = own.iter().filter(|(name, _)| *name != "service_name").collect();
@@ -138,6 +161,12 @@ impl Collector {
     /// The CPU time of the threads that the collector has started.
     pub fn listener_cpu_time(&self) -> Duration {
         self.syslog.cpu_time() + self.files.cpu_time()
+    }
+
+    /// Whether the open batch can wait for more lines. After a quiet time, the first line does not.
+    fn may_wait(&self, now: BootTime) -> bool {
+        let is_busy = self.committed_at.is_some_and(|at| now.since(at) < self.linger);
+        is_busy && self.sink.sealed.is_empty() && !self.sink.is_urgent(self.linger)
     }
 
     fn is_paused(&mut self, now: BootTime) -> bool {
@@ -154,6 +183,7 @@ impl Collector {
     fn collect(&mut self, may_read: bool) -> bool {
         let Collector { files, journal, syslog, sink, .. } = self;
         syslog.maintain(sink);
+        let syslog_lines = syslog.senders.counts.lines;
 
         let mut has_more = false;
         for _ in 0..4 * BATCHES_PER_COMMIT {
@@ -166,12 +196,22 @@ impl Collector {
                 break;
             }
         }
+
+        // A syslog message cannot be read again.
+        if syslog.senders.counts.lines > syslog_lines {
+            self.committed_at = None;
+        }
         has_more
     }
 
     #[cfg(test)]
     pub(crate) fn warnings(&self) -> Vec<&'static str> {
         self.files.warnings()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn syslog_lines(&self) -> u64 {
+        self.syslog.senders.counts.lines
     }
 
     /// Spools the syslog messages in memory, and saves the acknowledgements, so that the next start sends nothing again.

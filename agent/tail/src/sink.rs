@@ -154,6 +154,13 @@ impl Sink {
         self.batch.bytes() + self.label_bytes >= BATCH_BYTES
     }
 
+    /// Whether the batch has a gap, a warning or worse, or a line that is `age_max` old and could be late for a rule.
+    pub(crate) fn is_urgent(&self, age_max: Duration) -> bool {
+        let due_ns = self.clock.corrected_now_ns().saturating_sub(age_max.as_nanos() as i64);
+        let has_gap = self.batch.streams().iter().any(Gap::is_stream);
+        has_gap || self.batch.entries().any(|(_, entry)| entry.level >= Level::Warn || entry.at_ns <= due_ns)
+    }
+
     /// The number of a stream, valid until the batch is sealed.
     pub(crate) fn stream(&mut self, labels: &Labels) -> usize {
         let known = self.batch.streams().len();

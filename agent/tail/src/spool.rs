@@ -222,7 +222,7 @@ impl Spool {
             writer.push(KIND, &payload).map_err(io::Error::other)?;
         }
 
-        if let Err(error) = writer.sync() {
+        if let Err(error) = writer.sync_data() {
             if is_new {
                 self.disk.remove(writer.path()).ok();
             }

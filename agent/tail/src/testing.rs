@@ -29,9 +29,12 @@ pub(crate) struct Fixture {
     pub is_aggregator_up: bool,
     /// How long before each step the wall clock was read.
     pub lag_ns: i64,
+    /// What the aggregator allows.
+    pub linger: Duration,
     config: String,
     running: Option<(Collector, Arc<Mutex<Spool>>)>,
-    sequence: u64,
+    /// The last batch that was delivered.
+    pub sequence: u64,
     /// Added to the boot clock. The wall clock is real, like the times of files.
     skipped: Duration,
     directory: tempfile::TempDir,
@@ -46,6 +49,7 @@ impl Fixture {
             gaps: Vec::new(),
             is_aggregator_up: true,
             lag_ns: 0,
+            linger: Duration::ZERO,
             config: config.to_owned(),
             running: None,
             sequence: 0,
@@ -81,6 +85,17 @@ impl Fixture {
         self.disk.write_atomic(Path::new("/spool/checkpoint.json"), state.to_string().as_bytes()).unwrap();
     }
 
+    /// Hands OTLP logs to the running collector.
+    pub(crate) fn receive(&mut self, batch: &Batch) {
+        let now = SystemClock.now();
+        let now = Now { boot: now.boot + self.skipped, ..now };
+        assert!(self.running.as_mut().unwrap().0.receive(batch, now, 0));
+    }
+
+    pub(crate) fn syslog_lines(&self) -> u64 {
+        self.running.as_ref().unwrap().0.syslog_lines()
+    }
+
     pub(crate) fn kill(&mut self) {
         self.running = None;
     }
@@ -96,6 +111,7 @@ impl Fixture {
             self.running = Some((Collector::new(self.settings(), spool.clone(), now), spool));
         }
         let (collector, spool) = self.running.as_mut().unwrap();
+        collector.set_linger(self.linger);
         let has_more = collector.step(now, Some(0)).is_zero();
         let mut spool = spool.lock().unwrap();
         while let Some(shipment) = spool.next(self.sequence, 0).unwrap().filter(|_| self.is_aggregator_up) {

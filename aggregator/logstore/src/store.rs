@@ -31,6 +31,8 @@ const GROUP_BYTES: usize = 4 << 20;
 /// The interval of the writer's periodic work, and of retries after a failure.
 const TICK: Duration = Duration::from_secs(1);
 const RETENTION_EVERY: Duration = Duration::from_secs(10);
+/// Log rules are evaluated 3 s in the past (`OFFSET_MS_MIN`), so a line that waits this long delays no alert.
+const LINGER_MS: u32 = 1_500;
 
 struct Queued {
     request: Request,
@@ -146,6 +148,12 @@ impl LogStore {
     /// Which batches agents have to keep for the next leader; `None` without a lease.
     pub fn hold_back(&self) -> Option<HoldBack> {
         self.shared.pair.get().map(|pair| pair.hold_back(&self.shared))
+    }
+
+    /// How long agents may gather lines into one batch. Each batch costs a sync on both sides, but a subscriber wants
+    /// lines at once.
+    pub fn linger_ms(&self) -> u32 {
+        if self.shared.subscribers.receiver_count() == 0 { LINGER_MS } else { 0 }
     }
 
     /// Sets how far back rules read. Until the first call, agents keep all batches.

@@ -174,7 +174,7 @@ impl Wal {
         let path = journal.path().to_owned();
         let durable = journal.bytes();
         let pushed = records.iter().try_for_each(|(kind, payload)| journal.push(*kind, payload));
-        let Err(error) = pushed.and_then(|()| journal.sync()) else {
+        let Err(error) = pushed.and_then(|()| journal.sync_data()) else {
             return Ok(journal);
         };
 

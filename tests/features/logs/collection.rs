@@ -10,6 +10,7 @@ use quorate_tests::wait::eventually;
 use rustix::process::Signal;
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
@@ -119,4 +120,20 @@ async fn a_reload_starts_collection_and_unreadable_paths_are_explained() {
     let checked = cluster.run_agent("command", &args).await;
     assert_eq!(checked.code, Some(78));
     assert!(checked.stderr.contains("`multiline_start`: invalid regular expression"), "{}", checked.stderr);
+}
+
+#[tokio::test]
+async fn a_stop_sends_the_lines_that_wait_for_a_batch() {
+    let cluster = Cluster::start(programs!()).await;
+    cluster.enrol("n1", v1::MemberRole::Voter, "").await;
+    let dir = cluster.dir().join("var");
+    fs::create_dir(&dir).unwrap();
+    let mut log = fs::File::create(dir.join("app.log")).unwrap();
+    log.write_all(b"first\n").unwrap();
+    let agent = start_agent(&cluster, &dir, "[[logs.file]]\nname = 'app'\npaths = ['DIR/app.log']\n");
+    until_lines(&cluster, r#"{job="app"}"#, &["first"]).await;
+
+    log.write_all(b"last\n").unwrap();
+    agent.stop().await;
+    until_lines(&cluster, r#"{job="app"}"#, &["first", "last"]).await;
 }

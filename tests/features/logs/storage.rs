@@ -144,7 +144,11 @@ async fn ship_at_once(cluster: &Cluster, at_ns: i64, lines: &[&str]) -> (Vec<u64
     let mut known = Vec::new();
     loop {
         match replies.message().await {
-            Ok(Some(reply)) => known.extend(reply.stored.is_some().then_some(reply.known_sequence)),
+            Ok(Some(reply)) if reply.stored.is_some() => {
+                assert_eq!(reply.linger_ms, 1_500, "no tail is open");
+                known.push(reply.known_sequence);
+            }
+            Ok(Some(_)) => {}
             Ok(None) => return (known, Code::Ok),
             Err(status) => return (known, status.code()),
         }

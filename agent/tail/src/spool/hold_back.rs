@@ -106,6 +106,11 @@ impl Spool {
         sequence < self.last_sequence()
     }
 
+    /// Whether the aggregator has stored every batch.
+    pub fn is_drained(&self) -> bool {
+        self.stored() == self.last_sequence()
+    }
+
     /// Gives up the oldest held batches while the spool or its disk is full, so that they never pause reading.
     pub(crate) fn make_room(&mut self, bytes_max: u64) {
         let stored = self.stored();

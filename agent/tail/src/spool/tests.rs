@@ -384,3 +384,18 @@ fn a_removed_directory_is_declared() {
     assert_eq!(due(&Spool::open_or_create(&directory, 0).unwrap()), [1]);
     assert_eq!(quorate_common::damaged::list(state.path()), ["logs/checkpoint.json"]);
 }
+
+#[test]
+fn later_commits_are_durable_without_a_sync_of_the_directory() {
+    let disk = MemoryDisk::default();
+    let mut spool = open(&disk);
+    spool.commit(&mut vec![record(0..1)]);
+    let witness = Path::new("/logs/witness");
+    disk.write_atomic(witness, b"").unwrap();
+    disk.remove(witness).unwrap();
+
+    spool.commit(&mut vec![record(1..2)]);
+    disk.cut_power(&mut SeededRng::new(1));
+    assert!(disk.length(witness).is_ok(), "its removal was synced");
+    assert_eq!(offset(&open(&disk)), 2);
+}

@@ -216,3 +216,19 @@ fn rules_do_not_see_lines_that_a_clock_reset_left_in_the_future() {
         assert!(store.files("reset-").is_empty());
     }
 }
+
+#[test]
+fn later_commits_are_durable_without_a_sync_of_the_directory() {
+    let mut store = Fixture::new(config());
+    store.ship("n1", 1, &batch(&[("a", START, "one")])).unwrap();
+    let witness = Path::new(DIRECTORY).join("witness");
+    store.disk.write_atomic(&witness, b"").unwrap();
+    store.disk.remove(&witness).unwrap();
+
+    store.ship("n1", 2, &batch(&[("a", START + 1, "two")])).unwrap();
+    store.disk.cut_power(&mut SeededRng::new(1));
+    assert!(store.disk.length(&witness).is_ok(), "its removal was synced");
+
+    store.restart();
+    assert_eq!(store.lines(), ["one", "two"]);
+}

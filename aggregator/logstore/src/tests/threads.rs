@@ -164,3 +164,17 @@ fn each_line_is_read_once_wherever_the_helper_stops() {
         assert!(own.len() == 21 && own.is_sorted_by(|a, b| a < b), "{steps}: {own:?}");
     }
 }
+
+#[test]
+fn agents_may_linger_only_while_no_tail_is_open() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(&directory.path().join("logs"), &Arc::default());
+    assert_eq!(store.linger_ms(), 1_500);
+
+    let tail = store.subscribe();
+    assert_eq!(store.linger_ms(), 0);
+
+    drop(tail);
+    assert_eq!(store.linger_ms(), 1_500);
+    store.close();
+}

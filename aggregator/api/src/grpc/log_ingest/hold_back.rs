@@ -86,6 +86,7 @@ impl Reporter {
         };
 
         let mut response = ShipHeldLogsResponse::default();
+        response.linger_ms = self.store.linger_ms();
         if let Some(reply) = reply {
             match reply? {
                 Ok((stored, known_sequence)) => {
