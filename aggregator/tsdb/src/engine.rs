@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   frames ─→ WAL + head ──── window ended, 30 s ───→ blocks ──── age or size limit ───→ deleted
-//!                  └─ commit, 100 ms                     └─ then the WAL file and head data are dropped
+//!                  └─ group commit                       └─ then the WAL file and head data are dropped
 //! ```
 //!
 //! The commit thread, the maintenance threads and remote writes call it concurrently. Sessions and readers wait for none

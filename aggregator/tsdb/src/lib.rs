@@ -249,7 +249,7 @@ pub trait Append: Send + Sync + 'static {
     }
     /// The ledgers of all of a node's epochs, including uncommitted frames.
     fn known(&self, node: NodeId) -> Vec<(Epoch, Ledger)>;
-    /// The batch that covers everything appended so far.
+    /// The batch that covers everything appended so far. Without a call, it may be committed seconds later.
     fn ticket(&self) -> CommitId;
     /// Requests a commit now, without waiting for the group-commit interval.
     fn hurry(&self);

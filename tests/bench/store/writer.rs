@@ -94,6 +94,8 @@ impl StoreWriter {
     /// Waits until everything ingested is durable.
     pub async fn durable(&mut self) -> anyhow::Result<()> {
         self.under_way = 0;
+        // Like a backfill, this takes a ticket to get the short commit interval.
+        self.store.ticket();
         let mut commits = self.store.commits();
         let is_durable = |node: &Node| self.store.durable(node.id, node.epoch).watermark() >= node.received;
         let all = async {

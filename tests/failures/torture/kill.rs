@@ -11,7 +11,8 @@ const SEED: u64 = 9;
 const REAL: usize = 2;
 /// Minimum time between two kills.
 const LEAST: Duration = Duration::from_millis(50);
-const MOST: Duration = Duration::from_millis(1_450);
+/// Longer than the interval of commits.
+const MOST: Duration = Duration::from_millis(3_000);
 
 /// The target of a kill.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -18,6 +18,7 @@ async fn acknowledged_data_survives_power_cut() {
     let mut rng = SeededRng::new(SEED);
     let mut cluster = Cluster::start_in(programs!(), &volume.state()).await;
     let fleet = Fleet::start(&cluster, 20, 50, 1).await;
+    fleet.until_durable().await;
     let mut acknowledged = 0;
     for cut in 0..cuts {
         tokio::time::sleep(rng.jitter(Duration::from_millis(1_000), Duration::from_millis(2_000))).await;

@@ -227,6 +227,8 @@ impl Session {
             (AgentMessage::Frame(frame), true) => self.frame(&frame, now),
             (AgentMessage::Bye(reason), true) => {
                 self.node.delivery.gaps.farewell(reason);
+                // The node may never return to send its last frames again.
+                self.store.hurry();
                 Ok(Step::Farewell(reason))
             }
         }

@@ -3,7 +3,7 @@
 
 use crate::db::Db;
 use crate::engine::{Engine, SealError};
-use crate::wal::buffer::{COMMIT_BYTES, COMMIT_EVERY};
+use crate::wal::buffer::{COMMIT_EVERY, COMMIT_WITHIN};
 use quorate_common::error::chain;
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -90,7 +90,7 @@ impl StopFlag {
 
 fn commit(store: &Db, engine: &Engine, over: &StopFlag) {
     while engine.log.wait() {
-        engine.log.linger(COMMIT_EVERY, COMMIT_BYTES);
+        engine.log.linger(COMMIT_EVERY, COMMIT_WITHIN);
         if engine.commit(&store.nodes).is_err() && over.wait(PAUSE) {
             return;
         }

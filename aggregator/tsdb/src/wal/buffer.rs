@@ -1,7 +1,7 @@
 //! The WAL buffer: records accumulate in memory until the writer takes them as one batch.
 //!
 //! ```text
-//!             push                take, every 100 ms or 1 MiB          commit
+//!             push                take, see `linger`                   commit
 //!   sessions ──────→ buffered ───────────────────────────────→ writer ────────→ files
 //!                       ↑ stale: begin a new segment     failed: drop those files │
 //!                       └─────────────────────────────────────────────────────────┘
@@ -21,10 +21,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-/// The group-commit interval.
+/// The group-commit interval while a writer waits for the result.
 pub(crate) const COMMIT_EVERY: Duration = Duration::from_millis(100);
+/// The interval otherwise, since each commit rewrites a page of each file. It joins three one-second ticks. With a
+/// fourth, agents would find their acknowledgements overdue, and sync their spools.
+pub(crate) const COMMIT_WITHIN: Duration = Duration::from_millis(2_250);
 /// A buffer of this size is committed immediately.
-pub(crate) const COMMIT_BYTES: usize = 1 << 20;
+const COMMIT_BYTES: usize = 1 << 20;
 /// Buffer limit while the disk is stalled. Further records are neither logged nor acknowledged.
 const GATHERED_BYTES_MAX: usize = 64 << 20;
 
@@ -119,6 +122,8 @@ struct BufferState {
     flying: Arc<LedgerUpdates>,
     /// A flush was requested.
     is_awaited: bool,
+    /// A writer waits for the commit, or the buffer records a loss, an end or a removal.
+    is_wanted: bool,
     /// The commit thread is in [`Log::wait`].
     is_idle: bool,
     is_over: bool,
@@ -171,6 +176,11 @@ impl Log {
         let before = gathered.bytes;
         gathered.put(span, number, record, Some(learned));
         self.wake(before, &gathered);
+
+        // These two come with every frame.
+        if !matches!(learned, LedgerUpdate::Frame(..) | LedgerUpdate::Boot(..)) {
+            self.want(&mut gathered);
+        }
         true
     }
 
@@ -192,6 +202,7 @@ impl Log {
         }
         gathered.bytes = 0;
         gathered.is_awaited = false;
+        gathered.is_wanted = false;
         gathered.taken += 1;
         gathered.flying = Arc::new(std::mem::take(&mut gathered.lesson));
         let names = std::mem::take(&mut gathered.names);
@@ -211,9 +222,10 @@ impl Log {
         self.lock().flying = Arc::default();
     }
 
-    /// The batch that covers everything pushed so far.
+    /// The batch that covers everything pushed so far. The caller will wait for it, so it gets the short interval.
     pub(crate) fn ticket(&self) -> CommitId {
-        let gathered = self.lock();
+        let mut gathered = self.lock();
+        self.want(&mut gathered);
         CommitId(gathered.taken + u64::from(!gathered.is_empty()))
     }
 
@@ -271,13 +283,22 @@ impl Log {
         gathered.bytes > 0
     }
 
-    /// Waits up to `least` for more records. Returns early once `bytes` are buffered, on a flush request or on
-    /// shutdown.
-    pub(crate) fn linger(&self, least: Duration, bytes: usize) {
-        let waits =
-            |gathered: &mut BufferState| gathered.bytes < bytes && !gathered.is_awaited && !gathered.is_over;
+    /// Waits `least` for more records, and then up to `most` in total while nothing waits for them. Returns early once
+    /// the buffer is large, on a flush request or on shutdown.
+    pub(crate) fn linger(&self, least: Duration, most: Duration) {
         // A timeout and a wake-up are handled alike.
-        drop(self.changed.wait_timeout_while(self.lock(), least, waits));
+        drop(self.changed.wait_timeout_while(self.lock(), least, |gathered| !gathered.is_due()));
+
+        let rest = most.saturating_sub(least);
+        drop(self.changed.wait_timeout_while(self.lock(), rest, |gathered| gathered.can_wait()));
+    }
+
+    /// Ends the long part of [`Log::linger`].
+    fn want(&self, gathered: &mut BufferState) {
+        if !gathered.is_wanted && !gathered.is_empty() {
+            gathered.is_wanted = true;
+            self.changed.notify_all();
+        }
     }
 
     /// Wakes the commit thread only if it waits for a first record, and when the size threshold is crossed.
@@ -315,6 +336,14 @@ impl BufferState {
         self.lesson.extend(learned.map(|learned| (number, learned)));
     }
 
+    fn is_due(&self) -> bool {
+        self.bytes >= COMMIT_BYTES || self.is_awaited || self.is_over
+    }
+
+    fn can_wait(&self) -> bool {
+        !self.is_due() && !self.is_wanted
+    }
+
     fn is_empty(&self) -> bool {
         self.names.is_empty() && self.parts.is_empty()
     }
@@ -348,6 +377,7 @@ mod tests {
     use quorate_common::model::series::Window;
     use quorate_common::model::time::WallTime;
 
+    const HOUR: Duration = Duration::from_secs(3_600);
     const NODE: NodeId = NodeId(1);
     const SPAN: Span = Span::FIRST;
 
@@ -423,9 +453,34 @@ mod tests {
         let log = Log::new(1);
         log.push(SPAN, log.number(SPAN), &retire(1), None);
         std::thread::scope(|scope| {
-            scope.spawn(|| log.linger(Duration::from_secs(3_600), COMMIT_BYTES));
+            scope.spawn(|| log.linger(HOUR, HOUR));
             log.request_commit();
         });
         assert!(log.take().is_some() && !log.lock().is_awaited, "the next batch gathers again");
+    }
+
+    #[test]
+    fn only_samples_that_nothing_waits_for_get_the_long_interval() {
+        let log = Log::new(1);
+        log.ticket();
+        log.push(SPAN, log.number(SPAN), &retire(1), None);
+        assert!(log.lock().can_wait(), "a ticket for an empty buffer has nothing to wait for");
+
+        std::thread::scope(|scope| {
+            scope.spawn(|| log.linger(Duration::ZERO, HOUR));
+            log.ticket();
+        });
+        assert!(!log.lock().is_due(), "the short interval still paces backfill");
+
+        log.take().unwrap();
+        log.note(
+            SPAN,
+            &retire(2),
+            LedgerUpdate::Boot(NODE, Boot { id: [0; 16], offset_ns: 0, at: WallTime(0) }),
+        );
+        assert!(log.lock().can_wait());
+
+        log.note(SPAN, &retire(3), LedgerUpdate::Forgotten(NODE));
+        assert!(!log.lock().can_wait());
     }
 }
