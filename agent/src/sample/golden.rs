@@ -103,7 +103,16 @@ fn check_collectors(tree: &str, is_wanted: fn(&str) -> bool) {
     }
 
     let expect = std::fs::read_to_string(root.join("expect.txt")).unwrap();
+    let expect: String = expect.lines().map(with_own_page_size).collect();
     assert_eq!(text, expect, "the tree {tree} now says\n{text}");
+}
+
+/// The trees come from hosts with pages of 4 KiB.
+fn with_own_page_size(line: &str) -> String {
+    const NAME: &str = "node_sockstat_TCP_mem_bytes ";
+    let Some(bytes) = line.strip_prefix(NAME) else { return format!("{line}\n") };
+    let pages = bytes.parse::<usize>().unwrap() / 4_096;
+    format!("{NAME}{}\n", pages * rustix::param::page_size())
 }
 
 #[test]
