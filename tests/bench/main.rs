@@ -16,6 +16,7 @@ mod dashboard;
 mod discovery;
 mod export;
 mod failover;
+mod flash;
 mod full;
 mod history;
 mod host;
@@ -301,6 +302,9 @@ async fn features(
     }
     if is_asked(Part::Logs) {
         figures.extend(logs::measure(programs, &flags.logs).await.context("log benchmark failed")?);
+    }
+    if is_asked(Part::Flash) {
+        figures.extend(flash::measure(programs).await.context("flash benchmark failed")?);
     }
     if is_asked(Part::LogQueries) {
         let measured = log_queries::measure(programs, &flags.log_queries, flags.repeats).await;

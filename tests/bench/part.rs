@@ -61,6 +61,8 @@ pub enum Part {
     Memory,
     /// Logs from file to query, compared with zstd and grep.
     Logs,
+    /// Bytes written to disk in a day by three agents, one small log and their aggregator.
+    Flash,
     /// First log queries, ingest and disk use with pushed lines, compared with VictoriaLogs.
     LogQueries,
     /// The CPU time that the search for complaints adds to log ingest.

@@ -62,7 +62,7 @@ pub fn with_command(arguments: &str, figures: impl IntoIterator<Item = Figure>) 
     figures.into_iter().map(|figure| Figure { command: command.clone(), ..figure }).collect()
 }
 
-/// Fails if a reaction time, an ingest rate or `--part memory` misses its goal. The other goals are only printed.
+/// Fails if a reaction time, an ingest rate, `--part memory` or `--part flash` misses its goal. The other goals are only printed.
 pub fn check(figures: &[Figure]) -> anyhow::Result<()> {
     let missed: Vec<String> = figures
         .iter()
@@ -73,10 +73,10 @@ pub fn check(figures: &[Figure]) -> anyhow::Result<()> {
                 "ingest.durable_samples_per_s_core"
                 | "ingest.durable_samples_per_s_core_quiet"
                 | "swarm.paced_samples_per_s_core" => *value < goal,
-                _ if name.starts_with("memory.") => *value > goal,
+                _ if name.starts_with("memory.") || name.starts_with("flash.") => *value > goal,
                 _ => command.contains(crate::latency::ARGUMENTS) && *value > goal,
             };
-            is_missed.then(|| format!("{name} is {value:.0}, and its goal is {goal}"))
+            is_missed.then(|| format!("{name} is {value:.2}, and its goal is {goal}"))
         })
         .collect();
     anyhow::ensure!(missed.is_empty(), "goals missed: {}", missed.join("; "));

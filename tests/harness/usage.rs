@@ -34,6 +34,13 @@ pub fn pss_mib(pid: u32) -> anyhow::Result<f64> {
     field_mib(pid, "smaps_rollup", "Pss:")
 }
 
+/// The bytes of all pages that it has made dirty. A page counts again once it has been written.
+pub fn written_bytes(pid: u32) -> anyhow::Result<u64> {
+    let text = read(pid, "io")?;
+    let bytes = text.lines().find_map(|line| line.strip_prefix("write_bytes: "));
+    Ok(bytes.context("the kernel's io has no `write_bytes`")?.parse()?)
+}
+
 fn field_mib(pid: u32, file: &str, name: &str) -> anyhow::Result<f64> {
     let text = read(pid, file)?;
     let kib = text.lines().find_map(|line| line.strip_prefix(name)?.trim().strip_suffix(" kB"));
