@@ -50,6 +50,9 @@ async fn every_api_reports_a_real_node() {
     let answer = post(address, "/api/v1/metrics/collect", &token, ("application/json", "")).await;
     assert_eq!(answer.status, 200, "{answer:?}");
 
+    // It is unavailable until the health evaluation has settled.
+    until_answer(address, "/api/v1/stop-forecast", &token, |answer| answer.status == 200).await;
+
     let document = get(address, "/api/openapi.json", &token).await.json();
     let paths: Vec<&String> = document["paths"].as_object().unwrap().keys().collect();
     for path in paths.iter().filter(|path| !path.contains('{')) {
