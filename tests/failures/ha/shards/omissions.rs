@@ -98,9 +98,9 @@ pub(super) async fn every_partial_result_names_the_other_shard(fleet: &Fleet) {
 
 async fn each_tool_call_has_its_own_warnings(fleet: &Fleet) {
     let mut session = Session::start(&programs!().client, &fleet.main.ports.grpc, &fleet.main.admin()).await;
-    for (tool, arguments) in [("services", json!({})), ("logs", json!({"query": "a"}))] {
-        let reply = session.call(tool, arguments).await;
-        assert!(reply["messages"].to_string().contains("east"), "{tool}: {reply}");
+    for (tool, note) in [("services", "lacks the services of shard east"), ("logs", "only shard default")] {
+        let reply = session.call(tool, json!({})).await;
+        assert!(reply["messages"].to_string().contains(note), "{tool}: {reply}");
     }
 
     let node = session.call("promql", json!({"query": r#"quorate_node_up{node="db1"}"#})).await;
