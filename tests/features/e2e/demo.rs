@@ -148,22 +148,28 @@ async fn long_demo_tells_its_stories_with_the_sample_store() {
 #[ignore = "needs minutes, etcd and Python"]
 async fn long_demo_tells_its_stories_with_etcd() {
     let dir = tempfile::tempdir().unwrap();
-    tokio::join!(check_stories(dir.path(), "etcd"), check_assistant(dir.path()));
+    let assistant = start_assistant(dir.path()).await;
+    tokio::join!(check_stories(dir.path(), "etcd"), check_assistant(dir.path(), assistant));
 }
 
-/// The official MCP client finds the refused stop and the bad deploy through `quorate mcp`.
-async fn check_assistant(dir: &Path) {
-    until_printed(dir, "Ctrl-C stops everything").await;
+/// It must be ready before the demo, whose stop is refused for only a few seconds.
+async fn start_assistant(dir: &Path) -> Process {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("harness/python/assistant.py");
     let (client, config) = (programs!().client, dir.join("work/client.toml"));
     let args = [script.as_os_str(), client.as_os_str(), config.as_os_str()];
-    let mut assistant = Process::start(dir, "assistant", "python3".as_ref(), &args);
+    let assistant = Process::start(dir, "assistant", "python3".as_ref(), &args);
+    assert_eq!(first_line(&dir.join("assistant.out")).await[0], "health");
+    assistant
+}
 
+/// The official MCP client finds the refused stop and the bad deploy through `quorate mcp`.
+async fn check_assistant(dir: &Path, mut assistant: Process) {
     until_printed(dir, "Deployed shop").await;
     assert!(assistant.ended().await.success(), "{}", assistant.log());
-    let found = first_line(&dir.join("assistant.out")).await;
+
+    let out = std::fs::read_to_string(dir.join("assistant.out")).unwrap();
+    let found: Value = serde_json::from_str(out.lines().nth(1).unwrap()).unwrap();
     for (pointer, expect) in [
-        ("/tools/0", "health"),
         ("/stop/reasons/0", "etcd"),
         ("/why/candidates/0/text", "deployed 2.4.0"),
         ("/events/events/0/text", "deployed 2.4.0"),

@@ -2,7 +2,8 @@
 
     assistant.py QUORATE CONFIG
 
-Prints one JSON object with the replies that show the refused stop and the bad deploy.
+Starts before the demo. Prints a line with the tools' names, and then one with the replies that show the refused stop
+and the bad deploy.
 """
 
 import asyncio
@@ -28,11 +29,19 @@ async def until(find, client):
     return found
 
 
+async def available_quorum(client):
+    try:
+        quorums = (await call(client, "quorums"))["quorums"]
+    except RuntimeError as error:
+        print(f"waiting for the demo: {error}", file=sys.stderr)
+        return None
+    return next((quorum for quorum in quorums if quorum["status"] == "available"), None)
+
+
 async def refused_stop(client):
     """Asks about a working member while another one is down."""
     for quorum in (await call(client, "quorums"))["quorums"]:
-        votes = quorum.get("quorum")
-        if not votes or votes["alive"] + votes["unknown"] == votes["total"]:
+        if quorum["status"] != "at_risk":
             continue
         working = [member["node"] for member in quorum["members"] if member["state"] == "voting"]
         answer = await call(client, "ok_to_stop", nodes=working[:1])
@@ -54,8 +63,10 @@ async def bad_deploy(client):
 
 async def main(program, config):
     async with Client(StdioServerParameters(command=program, args=["mcp", "--config", config])) as client:
-        found = {"tools": [tool.name for tool in (await client.list_tools()).tools]}
-        found["stop"] = await until(refused_stop, client)
+        print(json.dumps([tool.name for tool in (await client.list_tools()).tools]), flush=True)
+        await until(available_quorum, client)
+
+        found = {"stop": await until(refused_stop, client)}
         found["why"] = await until(bad_deploy, client)
         found["events"] = await call(client, "events", service="shop", kind="deploy")
         found["logs"] = await call(client, "logs", service=["shop"], level="error", limit=1)
