@@ -19,7 +19,7 @@ const SCREENS: Record<string, BrowserContextOptions> = {
   dark: { colorScheme: "dark" },
   phone: { colorScheme: "light", viewport: { width: 390, height: 740 } },
 };
-const NODE_TABS = ["logs", "processes", "containers", "units", "checks", "components"];
+const NODE_TABS = ["logs", "processes", "containers", "units", "checks", "components", "blind-spots"];
 const AT_RISK_PAGES = {
   overview: "",
   node: "nodes/n2",
@@ -34,15 +34,18 @@ async function pagesOf(demo: Demo, node: string): Promise<Record<string, string>
   const { alerts } = await demo.get("alerts");
   const alert = (name: string) => alerts.find((one: { name: string }) => one.name === name);
   const [nodeDown, serviceDown] = [alert("NodeDown"), alert("ServiceDown")];
-  const admin = ["nodes", "receivers", "users", "tokens"].map((tab) => [`admin-${tab}`, `admin/${tab}`]);
+  const admin = ["nodes", "receivers", "status-page", "users", "tokens"].map((tab) => [`admin-${tab}`, `admin/${tab}`]);
   return {
     overview: "",
     nodes: "nodes",
     quorums: "quorums",
+    rollouts: "rollouts",
+    "rollout-new": "rollouts/new",
     node: `nodes/${node}`,
     ...Object.fromEntries(NODE_TABS.map((tab) => [`node-${tab}`, `nodes/${node}?tab=${tab}`])),
     services: "services",
     service: "services/shop",
+    map: "map",
     alerts: "alerts",
     ...(nodeDown && { "alert-node": `alerts/${nodeDown.id}`, rule: `rules/${encodeURIComponent(nodeDown.rule)}` }),
     ...(serviceDown && { "alert-service": `alerts/${serviceDown.id}` }),
@@ -61,6 +64,7 @@ async function pagesOf(demo: Demo, node: string): Promise<Record<string, string>
     "dashboard-new": "dashboards/new",
     rules: "rules",
     "rule-new": "rules/new?expr=node_load1>0.1",
+    account: "account",
     ...Object.fromEntries(admin),
   };
 }
