@@ -48,6 +48,7 @@ pub(crate) mod targets;
 mod thresholds;
 pub(crate) mod token;
 pub(crate) mod top;
+mod unknown_node;
 pub(crate) mod users;
 pub(crate) mod version;
 pub(crate) mod watch;

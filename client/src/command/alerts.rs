@@ -3,6 +3,7 @@
 pub(crate) mod silenced;
 
 use super::status::field;
+use super::unknown_node;
 use crate::cli::Format;
 use crate::conn::{AlertFilter, CauseQuery, Connection};
 use crate::mark::Marks;
@@ -118,6 +119,11 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
 
     if list.more {
         output.message("older alerts omitted: raise -n or add filters");
+    }
+    if let Some(node) = &args.node
+        && list.alerts.is_empty()
+    {
+        unknown_node::warn(node, conn, output).await;
     }
 
     Ok(if args.exit_code { exit_code(&list) } else { 0 })

@@ -4,6 +4,7 @@
 mod tests;
 
 use super::range::absolute_time;
+use super::unknown_node;
 use crate::cli::Format;
 use crate::conn::{Connection, EventFilter, NewEvent};
 use crate::mark::Marks;
@@ -117,7 +118,12 @@ async fn list(args: ListArgs, conn: &Connection, output: &mut Output) -> anyhow:
     let end = absolute_time(args.until, conn).await?;
     let is_filtered = args.node.is_some() || args.service.is_some() || args.kind.is_some();
     let [node, service, kind] = [args.node, args.service, args.kind].map(Option::unwrap_or_default);
-    let list = conn.events(EventFilter { start, end, node, service, kind, limit: args.limit }).await?;
+    let filter = EventFilter { start, end, node: node.clone(), service, kind, limit: args.limit };
+    let list = conn.events(filter).await?;
+    if list.events.iter().all(|event| event.node != node) {
+        unknown_node::warn(&node, conn, output).await;
+    }
+
     match output.format() {
         Format::Csv if list.events.is_empty() => output.raw(CSV_HEADER)?,
         Format::Table if list.events.is_empty() => output.lines(&draw_empty(is_filtered, start, end))?,

@@ -61,7 +61,9 @@ async fn search(args: &Args, query: LogQuery, conn: &Connection, output: &mut Ou
     if query.limit.is_some() {
         let page = conn.logs(query.clone()).await?;
         printer.print(&page, output)?;
-        if page.is_incomplete {
+        if page.is_incomplete && output.is_for_tool() {
+            output.message("limit reached: for older lines, set an earlier --until");
+        } else if page.is_incomplete {
             let shown = count(page.lines.len() as u64, "line");
             output.message(&format!("limit reached: showing the last {shown}; use -n or --all for more"));
         }

@@ -8,6 +8,7 @@
 mod call;
 mod catalog;
 mod cut;
+mod empty;
 mod tool;
 
 use crate::cli::Global;
@@ -70,9 +71,13 @@ struct Server {
 
 impl Server {
     async fn answer(&self, tool: &tool::Tool, request: CallToolRequestParams) -> anyhow::Result<Value> {
-        let command = tool.command(&request.arguments.unwrap_or_default())?;
+        let arguments = request.arguments.unwrap_or_default();
+        let command = tool.command(&arguments)?;
+
         let _slot = self.slots.acquire().await?;
-        call::run(self.global.clone(), command).await
+        let mut reply = call::run(self.global.clone(), command).await?;
+        empty::explain(&mut reply, &arguments);
+        Ok(reply)
     }
 }
 

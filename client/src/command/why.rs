@@ -7,6 +7,7 @@ mod tests;
 
 use super::alerts::silenced::ActiveSilences;
 use super::range::absolute_time;
+use super::unknown_node;
 use crate::cli::Format;
 use crate::conn::{AlertFilter, CauseQuery, Connection};
 use crate::firing::{ALERTS_MAX, STATES, most_severe};
@@ -52,7 +53,7 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
     let [alert, node, service] = [args.alert, args.node, args.service].map(Option::unwrap_or_default);
     let mut query = CauseQuery { alert, time, node, service };
     if query.alert.is_empty() {
-        query = CauseQuery { time, ..CauseQuery::of(&most_severe_id(&query, conn).await?) };
+        query = CauseQuery { time, ..CauseQuery::of(&most_severe_id(&query, conn, output).await?) };
     }
 
     let ranking = conn.rank_causes(query).await?;
@@ -72,7 +73,11 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
 }
 
 /// The most severe alert of the query's node and service that was firing at its time.
-async fn most_severe_id(query: &CauseQuery, conn: &Connection) -> anyhow::Result<String> {
+async fn most_severe_id(
+    query: &CauseQuery,
+    conn: &Connection,
+    output: &mut Output,
+) -> anyhow::Result<String> {
     let labels = [("node", &query.node), ("service", &query.service)].into_iter();
     let labels = labels.filter(|(_, value)| !value.is_empty());
     let labels: Vec<(String, String)> =
@@ -90,6 +95,9 @@ async fn most_severe_id(query: &CauseQuery, conn: &Connection) -> anyhow::Result
     }
 
     let id = most_severe(&alerts, |alert| silences.contains(alert)).map(|alert| alert.id.clone());
+    if id.is_none() {
+        unknown_node::warn(&query.node, conn, output).await;
+    }
     id.with_context(|| {
         let when = query.time.map_or_else(|| "is firing".to_owned(), |time| format!("was firing at {time}"));
         format!("no alert {when}{scope}: name one of `quorate alerts --state resolved`, or choose a time with --at")

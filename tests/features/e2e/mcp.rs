@@ -72,6 +72,15 @@ async fn a_viewer_uses_every_tool_across_an_outage() {
     let kept = large["result"]["series"][0]["samples"].as_array().unwrap().len();
     assert_eq!(large["cut"]["omitted"]["result.series[].samples"]["items"], 3601 - kept);
 
+    for tool in ["alerts", "events", "why"] {
+        let reply = session.call(tool, json!({"node": "n2"})).await;
+        assert!(reply["messages"].to_string().contains("no node is named `n2`"), "{tool}: {reply}");
+    }
+    let mistyped = session.call("alerts", json!({"node": "n1", "name": "NodeDwon"})).await;
+    let messages = mistyped["messages"].to_string();
+    assert!(messages.contains("nothing matches `name` and `node`"), "{mistyped}");
+    assert!(!messages.contains("no node is named"), "{mistyped}");
+
     assert_error(&mut session, "why", json!({"node": "n2"}), "no alert is firing").await;
     assert_error(&mut session, "promql", json!({"query": "rate(x"}), "unclosed left parenthesis").await;
     assert_error(&mut session, "logs", json!({"query": "{a="}), "expecting a quoted string").await;
