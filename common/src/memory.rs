@@ -24,7 +24,7 @@ pub fn share(divisor: usize, most: usize) -> usize {
 /// Skips unreadable files, since a sandbox may hide any of them.
 fn detect_in(root: &Path) -> Option<u64> {
     let read = |path: &Path| std::fs::read_to_string(root.join(path)).unwrap_or_default();
-    let mut limits = Vec::from_iter(host_bytes(&read(Path::new("proc/meminfo"))));
+    let mut limits = vec![host_bytes(&read(Path::new("proc/meminfo"))).unwrap_or_else(kernel_bytes)];
     for line in read(Path::new("proc/self/cgroup")).lines() {
         let mut fields = line.splitn(3, ':').skip(1);
         let (mount, files): (&str, &[&str]) = match fields.next() {
@@ -46,6 +46,12 @@ fn host_bytes(meminfo: &str) -> Option<u64> {
     total.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1_024)
 }
 
+/// The host's memory by system call. The aggregator's unit hides `/proc/meminfo`.
+fn kernel_bytes() -> u64 {
+    let system = rustix::system::sysinfo();
+    (system.totalram as u64).saturating_mul(system.mem_unit.into())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -65,12 +71,22 @@ mod tests {
         let host = ("proc/meminfo", "MemTotal:    8 kB\nMemFree:    1 kB\n");
         let (v2, v1) = (("proc/self/cgroup", "0::/a/b\n"), ("proc/self/cgroup", "5:cpu:/\n4:memory:/a\n"));
         let own = |text| ("sys/fs/cgroup/a/b/memory.max", text);
-        check(&[], None);
-        check(&[("proc/meminfo", "MemTotal: much"), ("proc/self/cgroup", "?")], None);
         check(&[host, v2, own("max\n")], Some(8_192));
         check(&[host, v2, own("9000\n")], Some(8_192));
         check(&[v2, own("9000\n")], Some(9_000));
         check(&[host, v2, own("5000\n"), ("sys/fs/cgroup/a/memory.high", "4000\n")], Some(4_000));
         check(&[host, v1, ("sys/fs/cgroup/memory/memory.limit_in_bytes", "3000\n")], Some(3_000));
+    }
+
+    #[test]
+    fn knows_the_host_memory_without_meminfo() {
+        let host = Some(kernel_bytes());
+        // In a container, the file can show less.
+        assert!(host >= host_bytes(&std::fs::read_to_string("/proc/meminfo").unwrap()));
+
+        let unlimited = ("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n");
+        check(&[("proc/self/cgroup", "4:memory:/a\n"), unlimited], host);
+        check(&[("proc/meminfo", "MemTotal: much"), ("proc/self/cgroup", "?")], host);
+        check(&[], host);
     }
 }
