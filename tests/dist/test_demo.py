@@ -11,6 +11,8 @@ from tests.install.containers import run, wait_for
 
 PROGRAMS = Path(os.environ["PROGRAMS"])
 PAGE_SIZE = PROGRAMS / "page-size"
+# QEMU does not pass on sock_diag, so on arm64 the map cannot lead to the deploy.
+EXPLANATION = {"x86_64": r"Probable cause: .*deployed 2\.4\.0", "aarch64": r"partial .*cannot read some sockets"}
 
 
 @contextmanager
@@ -39,7 +41,7 @@ def test_demo_tells_its_stories(tmp_path, arch):
         output = until_printed("3 of 3 nodes done")
         assert "Not safe to stop" in output
         assert "Safe to stop" in output
-        assert re.search(r"Probable cause: .*deployed 2\.4\.0", until_printed("Rolling back in"))
+        assert re.search(EXPLANATION[arch], until_printed("Rolling back in"))
 
 
 def test_x86_64_programs_load_glibc_2_28():
