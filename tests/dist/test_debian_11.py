@@ -23,7 +23,7 @@ def test_installs_reports_and_removes(tmp_path_factory, kind):
         host.run(f"{INSTALL[kind]} && quorate-aggregator init --address agg")
         token = json.loads(host.output("quorate token create --join -o json 2> /dev/null"))["token"]
         host.run(f"quorate-agent enroll --token {token}")
-        wait_for("a sample", lambda: "agg" in host.run("quorate query latest node_load1", check=False).stdout.split())
+        wait_for("a sample", lambda: 'node="agg"' in host.run("quorate query latest node_load1", check=False).stdout)
         assert [host.unit(unit, "NRestarts") for unit in UNITS] == ["0", "0"]
 
         host.run(f"{REMOVE[kind]} {' '.join(UNITS)}")

@@ -67,4 +67,4 @@ def test_arm64_demo_starts_with_large_pages(tmp_path, request, kib):
     with demo("aarch64", tmp_path) as until_printed:
         until_printed("Not safe to stop")
         loads = run(quorate, "--config", tmp_path / "work/client.toml", "query", "latest", "node_load1").stdout
-        assert {"n1", "n2", "n3"} <= set(loads.split())
+        assert set(re.findall(r'node="(\w+)"', loads)) == {"n1", "n2", "n3"}
