@@ -3,8 +3,9 @@
 use quorate_proto::v1::admin_service_client::AdminServiceClient;
 use quorate_proto::v1::{self, Role};
 use quorate_tests::cluster::Cluster;
-use quorate_tests::http::request;
+use quorate_tests::http::{get, request};
 use quorate_tests::programs;
+use quorate_tests::wait::{eventually, require};
 use serde_json::{Value, json};
 
 const ROLES: [Role; 3] = [Role::Viewer, Role::Operator, Role::Admin];
@@ -110,6 +111,14 @@ async fn each_route_requires_its_role() {
         callers.push((Some(rank), cluster.http_token(&format!("script{rank}"), role).await.token));
         callers.push((Some(rank), log_in(&cluster, &format!("user{rank}"), role).await));
     }
+
+    // The forecast is unavailable until the health evaluation has settled.
+    eventually("a forecast", async || {
+        let answer = get(&cluster.ports.http, "/api/v1/stop-forecast", &callers[1].1).await;
+        require(answer, |answer| answer.status == 200)
+    })
+    .await;
+
     for (line, body, least, status) in ROUTES {
         for (rank, token) in &callers {
             let is_allowed = rank.map(|rank| ROLES[..=rank].contains(&least));

@@ -2,7 +2,7 @@
 
 use quorate_proto::v1::{Liveness, MemberRole, Role};
 use quorate_tests::cluster::Cluster;
-use quorate_tests::wait::{WAIT_MAX, eventually};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use quorate_tests::{http, programs};
 use serde_json::{Value, json};
 
@@ -27,7 +27,9 @@ async fn call(cluster: &Cluster, token: &str, line: &str, body: Value) -> Value 
 
 async fn until_refused(cluster: &Cluster, token: &str, expected: [bool; 3]) {
     eventually("the forecast", async || {
-        let all = call(cluster, token, "GET /api/v1/stop-forecast", Value::Null).await;
+        // It is unavailable until the health evaluation has settled.
+        let answer = http::get(&cluster.ports.http, "/api/v1/stop-forecast", token).await;
+        let all = require(answer, |answer| answer.status != 503)?.json()["data"].take();
         let is_refused = |name: &str| {
             all.as_array().unwrap().iter().find(|it| it["node"] == name).unwrap()["refused"] == true
         };
