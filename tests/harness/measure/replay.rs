@@ -272,10 +272,11 @@ async fn verify(
     let (tally, _) = stored.with_context(|| format!("not all of {:?} is stored", tally.borrow()))??;
     ensure!((tally.sessions, &tally.broken) == (1, &None), "the session broke: {tally:?}");
 
-    let mut newest = server.newest(node).await?;
-    newest.retain(|(labels, _)| !is_of_recording_rule(labels));
+    let newest = server.newest(node).await?;
     let shown: Values = newest.into_iter().map(|(labels, value)| (own(labels), value)).collect();
-    ensure!(shown.len() == sent.len(), "{} series are shown, {} were sent", shown.len(), sent.len());
+    let unsent: Vec<_> =
+        shown.keys().filter(|labels| !sent.contains_key(*labels) && !may_be_derived(labels)).collect();
+    ensure!(unsent.is_empty(), "these series are shown, but were not sent: {unsent:?}");
     for (labels, value) in sent {
         let found = shown.get(labels).with_context(|| format!("{labels:?} is not shown"))?;
         ensure!(found.to_bits() == value.to_bits(), "{labels:?} is {found}, recorded was {value}");
@@ -283,9 +284,10 @@ async fn verify(
     Ok(())
 }
 
-/// Built-in recording rules write series with the node's label, once their interval has come.
-fn is_of_recording_rule(labels: &[(String, String)]) -> bool {
-    labels.iter().any(|(name, value)| name == "__name__" && value.contains(':'))
+/// Recording rules and the aggregator's self-scrape write series with the node's label, at times of their own.
+fn may_be_derived(labels: &[(String, String)]) -> bool {
+    let is_derived = |metric: &str| metric.contains(':') || metric.starts_with("quorate_");
+    labels.iter().any(|(name, value)| name == "__name__" && is_derived(value))
 }
 
 /// The labels that the agent has sent.
