@@ -10,6 +10,8 @@ use tonic::{Request, Response, Status};
 
 /// The most targets of one response.
 const TARGETS_MAX: usize = 10_000;
+/// The most scraped targets from which those are chosen.
+const SORTED_MAX: usize = 100_000;
 /// In the order of a response.
 const STATES: [&str; 3] = ["down", "unknown", "up"];
 
@@ -27,7 +29,9 @@ impl TargetService for Queries {
         let own = api.clone();
         let list = api.work(Weight::Light, None, move |_| {
             let mut response = v1::ListTargetsResponse::default();
-            response.targets = active(&own, |target| matches(&request, target));
+            let active = active(&own, SORTED_MAX, |target| matches(&request, target));
+            response.targets = active.targets;
+            response.left_out = active.left_out as u64;
             Ok(sort_and_limit(response))
         });
         list.await.map(Response::new).map_err(status_of)

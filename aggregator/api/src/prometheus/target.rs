@@ -7,13 +7,16 @@ use crate::http::envelope::{Failure, Success};
 use crate::scheduler::Weight;
 use axum::extract::State;
 use quorate_common::model::cluster::NodeVerdict;
+use quorate_common::model::label::Labels;
 use quorate_common::model::node::{Liveness, Member};
 use quorate_common::model::time::WallTime;
+use quorate_promql::labels::NAME;
 use quorate_proto::convert::{timestamp, wall_time};
 use quorate_proto::v1::Target;
 use quorate_query::host_job;
-use quorate_query::selector::JOB;
+use quorate_query::selector::{JOB, seen};
 use quorate_scrape::report::{DroppedTargets, TargetReport};
+use quorate_tsdb::owner;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +24,13 @@ use std::collections::{BTreeMap, BTreeSet};
 const TARGETS_MAX: usize = 100_000;
 /// Go's zero time, for a node that has never reported.
 const NEVER: &str = "0001-01-01T00:00:00Z";
+
+/// A list of active targets.
+pub(crate) struct Active {
+    /// The agents, then what is scraped, by job and URL.
+    pub targets: Vec<Target>,
+    pub left_out: usize,
+}
 
 /// `GET /api/v1/targets`.
 pub(crate) async fn list(
@@ -40,25 +50,33 @@ pub(crate) async fn list(
     api.answer(Weight::Light, &parameters, move |_| {
         let is_pool = |name: &str| pool.as_deref().is_none_or(|pool| pool == name);
         let snapshot = own.snapshots.borrow().clone();
-        let active = if shows_active { active(&own, |target| is_pool(&target.job)) } else { Vec::new() };
-        let active: Vec<Value> = active.into_iter().map(to_json).collect();
-        let mut dropped = Vec::new();
+        let active = active(&own, TARGETS_MAX, |target| shows_active && is_pool(&target.job));
+        let mut left_out = active.left_out;
+        let active: Vec<Value> = active.targets.into_iter().map(to_json).collect();
 
+        let mut dropped = Vec::new();
         let mut counts = BTreeMap::<String, usize>::new();
         own.scrapes.each(&snapshot, |_, report: &DroppedTargets| {
             let count = counts.entry(report.pool.clone()).or_default();
             *count = count.saturating_add(report.count);
             if shows_dropped && is_pool(&report.pool) {
-                let listed = report.discovered_labels.iter().take(TARGETS_MAX - dropped.len());
+                let room = TARGETS_MAX - dropped.len();
+                left_out += report.discovered_labels.len().saturating_sub(room);
+                let listed = report.discovered_labels.iter().take(room);
                 dropped.extend(
                     listed.map(|labels| json!({"discoveredLabels": labels, "scrapePool": report.pool})),
                 );
             }
         });
 
-        Ok(Success::of(
-            json!({"activeTargets": active, "droppedTargets": dropped, "droppedTargetCounts": counts}),
-        ))
+        let data = json!({"activeTargets": active, "droppedTargets": dropped, "droppedTargetCounts": counts});
+        let mut response = Success::of(data);
+        if left_out > 0 {
+            response.warnings.push(format!(
+                "{left_out} targets are left out, because a list ends at {TARGETS_MAX}; narrow it with `scrapePool`"
+            ));
+        }
+        Ok(response)
     })
     .await
 }
@@ -83,19 +101,30 @@ pub(crate) async fn pools(
     .await
 }
 
-/// The wanted targets: the agents, then what is scraped, by job and URL.
-pub(crate) fn active(api: &Prometheus, is_wanted: impl Fn(&Target) -> bool) -> Vec<Target> {
+/// The wanted targets, with at most `scraped_max` besides the agents. Those that are up are the first to be left out.
+pub(crate) fn active(api: &Prometheus, scraped_max: usize, is_wanted: impl Fn(&Target) -> bool) -> Active {
     let snapshot = api.snapshots.borrow().clone();
-    let mut active: Vec<Target> =
-        snapshot.nodes.iter().map(|node| agent(api, node)).filter(&is_wanted).collect();
-    let agents = active.len();
+    let mut wanted = 0;
+    let mut up = Vec::new();
+    let mut others = Vec::new();
     api.scrapes.each(&snapshot, |node, report: &TargetReport| {
-        if active.len() < TARGETS_MAX {
-            active.extend(Some(scraped(node, report)).filter(&is_wanted));
+        let target = scraped(node, report);
+        if is_wanted(&target) {
+            wanted += 1;
+            let list = if target.state == "up" { &mut up } else { &mut others };
+            list.push(target);
+            others.truncate(scraped_max);
+            up.truncate(scraped_max - others.len());
         }
     });
-    active[agents..].sort_by(|a, b| (&a.job, &a.url).cmp(&(&b.job, &b.url)));
-    active
+
+    let mut listed = others;
+    listed.append(&mut up);
+    listed.sort_by(|a, b| (&a.job, &a.url).cmp(&(&b.job, &b.url)));
+
+    let left_out = wanted - listed.len();
+    let agents = snapshot.nodes.iter().map(|node| agent(api, node)).filter(&is_wanted);
+    Active { targets: agents.chain(listed).collect(), left_out }
 }
 
 fn to_json(target: Target) -> Value {
@@ -116,12 +145,10 @@ fn to_json(target: Target) -> Value {
 
 /// A scrape target, with the labels that its series have in queries.
 pub(super) fn scraped(node: Option<&NodeVerdict>, report: &TargetReport) -> Target {
-    let mut labels = report.labels.clone();
-    for (name, value) in node.into_iter().flat_map(|node| node_labels(&node.member)) {
-        if let Some(own) = labels.insert(name.to_owned(), value.to_owned()) {
-            labels.insert(format!("exported_{name}"), own);
-        }
-    }
+    let labels = match node {
+        Some(node) => on_node(&node.member, &report.labels),
+        None => report.labels.clone(),
+    };
 
     let (health, error) = match (node.filter(|node| health(node.liveness) != "up"), report.is_up) {
         (Some(node), _) => ("unknown", format!("the agent on {} is not up", node.member.name.as_str())),
@@ -145,8 +172,18 @@ pub(super) fn scraped(node: Option<&NodeVerdict>, report: &TargetReport) -> Targ
     target
 }
 
-fn node_labels(member: &Member) -> impl Iterator<Item = (&str, &str)> {
-    member.labels().iter().chain([("cluster", &*member.cluster), ("node", member.name.as_str())])
+/// The labels that queries show for a node's series that has `own` labels.
+fn on_node(member: &Member, own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    // A target with invalid labels has no series.
+    let Ok(labels) = Labels::new(own.clone()) else {
+        let mut labels = own.clone();
+        labels.insert("node".to_owned(), member.name.as_str().to_owned());
+        return labels;
+    };
+
+    let series = owner::series("up".into(), labels);
+    let labels = seen(member, &series).filter(|(name, _)| name != NAME);
+    labels.map(|(name, value)| (name.into_owned(), value.to_owned())).collect()
 }
 
 pub(super) fn agent(api: &Prometheus, node: &NodeVerdict) -> Target {
@@ -154,7 +191,6 @@ pub(super) fn agent(api: &Prometheus, node: &NodeVerdict) -> Target {
     let health = health(node.liveness);
     let interval_ms = api.live.get(node.member.id).map_or(0, |row| row.facts().next_due_ms);
     let error = if health == "down" { node.reasons.join("; ") } else { String::new() };
-    let labels = node_labels(&node.member).chain([("instance", name)]).chain(host_job::labels());
 
     let mut target = Target::default();
     target.job = JOB.to_owned();
@@ -165,7 +201,7 @@ pub(super) fn agent(api: &Prometheus, node: &NodeVerdict) -> Target {
     target.last_scrape = node.last_heard.map(timestamp);
     target.interval = format!("{interval_ms}ms");
     target.timeout = format!("{interval_ms}ms");
-    target.labels.extend(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    target.labels.extend(on_node(&node.member, &BTreeMap::new()));
     target.discovered_labels =
         [("__address__".to_owned(), name.to_owned()), ("job".to_owned(), host_job::name().to_owned())].into();
     target

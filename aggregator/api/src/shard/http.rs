@@ -12,7 +12,7 @@ use super::{
     LIST_DEADLINE, LOOKUP_DEADLINE, MESSAGE_BYTES_MAX, Shards, TOO_OLD, caller, describe, merge,
     not_found_so_far,
 };
-use crate::http::envelope::{Failure, FailureKind};
+use crate::http::envelope::{Failure, FailureKind, Success};
 use crate::prometheus::parameter::Parameters;
 use crate::prometheus::time::parse_time;
 use crate::rest::alert::AlertsParams;
@@ -270,13 +270,14 @@ impl List {
 
         // `infos` says that another page follows.
         let had_more = bodies.iter().any(|body| body.get("infos").is_some());
-        let was_cut = bodies.iter().any(|body| body.get("warnings").is_some());
+        let warnings = bodies.iter().filter_map(|body| body.get("warnings")?.as_array());
+        let warnings: Vec<String> = warnings.flatten().filter_map(Value::as_str).map(str::to_owned).collect();
         let arrays = bodies.iter_mut().filter_map(|body| body.pointer_mut(pointer)?.as_array_mut());
         let mut items: Vec<Value> = arrays.flat_map(std::mem::take).collect();
         let (data, info) = match self {
             List::Alertmanager => return items.into(),
             List::Targets => (merge::targets(items, bodies), None),
-            List::Gaps => return newest_gaps(items, uri, was_cut),
+            List::Gaps => return newest_gaps(items, uri, !warnings.is_empty()),
             List::Clusters => {
                 let missing = unknown.clusters("", &items.iter().map(|it| text(it, "name")).collect());
                 items.extend(missing.iter().map(|cluster| json!(ClusterHealth::of(cluster, unknown.now))));
@@ -323,8 +324,7 @@ impl List {
             }
         };
 
-        let fields = [("status", "success".into()), ("data", data)];
-        Value::from_iter(fields.into_iter().chain(info.map(|info| ("infos", json!([info])))))
+        json!(Success { data, warnings, infos: Vec::from_iter(info) })
     }
 }
 
@@ -366,4 +366,20 @@ async fn json_of(response: Response) -> Value {
 
 fn text<'a>(object: &'a Value, key: &str) -> &'a str {
     object.get(key).and_then(Value::as_str).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard::merge::tests::auth_cache;
+    use quorate_common::model::time::WallTime;
+
+    #[test]
+    fn keeps_the_warnings_of_each_shard() {
+        let whole = json!({"data": {"activeTargets": []}});
+        let cut = json!({"data": {"activeTargets": []}, "warnings": ["7 targets are left out"]});
+        let unknown = Unknown { auth_cache: auth_cache(&[]), unreachable: &[], now: WallTime(0) };
+        let merged = List::Targets.merge(vec![whole, cut], &Uri::default(), &unknown);
+        assert_eq!(merged["warnings"], json!(["7 targets are left out"]));
+    }
 }

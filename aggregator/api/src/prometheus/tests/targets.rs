@@ -1,6 +1,7 @@
-//! Scrape pools and the metadata of targets.
+//! Targets, scrape pools and the metadata of targets.
 
 use super::world::{Client, api, store};
+use crate::prometheus::target::active;
 use quorate_common::model::node::NodeId;
 use quorate_common::records::{FleetRecords, Record, Records};
 use quorate_limits::Limits;
@@ -35,6 +36,56 @@ fn client() -> Client {
 }
 
 #[tokio::test]
+async fn a_target_has_the_labels_of_its_series() {
+    let fleet = FleetRecords::default();
+    let labels = json!({"job": "queue", "instance": "d", "zone": "its own"});
+    report::<TargetReport>(
+        &fleet.node(NodeId(1)).reported,
+        "1/1",
+        json!({"pool": "queue", "labels": labels}),
+    );
+    let api = api(Arc::new(store()), Limits::default()).with_scrape_reports(Records::default(), fleet);
+    let client = Client(api.router());
+
+    let mut host = client.data("/api/v1/query?query=node_load1%7Bnode=%22n1%22%7D").await["result"][0].take();
+    host["metric"].as_object_mut().unwrap().remove("__name__");
+    let targets = client.data("/api/v1/targets").await["activeTargets"].take();
+    assert_eq!(targets[0]["labels"], host["metric"]);
+
+    let scraped = json!({"job": "queue", "instance": "d", "node": "n1", "cluster": "default", "zone": "rack-a",
+        "exported_zone": "its own"});
+    assert_eq!(targets[2]["labels"], scraped);
+}
+
+#[tokio::test]
+async fn a_full_list_keeps_failing_targets_and_counts_the_rest() {
+    let own = Records::default();
+    for (id, is_up) in [true, true, true, false, true].into_iter().enumerate() {
+        report::<TargetReport>(&own, &format!("1/{id}"), target("shop", &id.to_string(), is_up));
+    }
+    let api = api(Arc::new(store()), Limits::default()).with_scrape_reports(own, FleetRecords::default());
+
+    let list = active(&api, 2, |target| target.job == "shop");
+    let states: Vec<&str> = list.targets.iter().map(|target| &*target.state).collect();
+    assert_eq!((states, list.left_out), (vec!["down", "up"], 3));
+}
+
+#[tokio::test]
+async fn warns_of_targets_that_are_left_out() {
+    let own = Records::default();
+    for id in 0..101 {
+        let dropped = json!({"pool": "pods", "count": 1_000, "discovered_labels": vec![json!({}); 1_000]});
+        report::<DroppedTargets>(&own, &format!("{id}/"), dropped);
+    }
+    let api = api(Arc::new(store()), Limits::default()).with_scrape_reports(own, FleetRecords::default());
+    let client = Client(api.router());
+
+    let warning = "1000 targets are left out, because a list ends at 100000; narrow it with `scrapePool`";
+    assert_eq!(client.get("/api/v1/targets").await.1["warnings"], json!([warning]));
+    assert_eq!(client.get("/api/v1/targets?state=active").await.1["warnings"], Value::Null);
+}
+
+#[tokio::test]
 async fn lists_the_pools_of_all_scrapers() {
     let pools = client().data("/api/v1/scrape_pools").await;
     assert_eq!(pools, json!({"scrapePools": ["bare", "dropped", "queue", "quorate", "shop"]}));
@@ -48,7 +99,8 @@ async fn a_target_that_is_up_has_the_metadata_of_its_job() {
         let target = json!({"job": "shop", "instance": instance});
         json!({"target": target, "metric": "orders", "type": "counter", "help": "Orders.", "unit": ""})
     };
-    let queue = json!({"job": "queue", "instance": "d", "node": "n1", "cluster": "default"});
+    let queue =
+        json!({"job": "queue", "instance": "d", "node": "n1", "cluster": "default", "zone": "rack-a"});
     let depth = json!({"target": queue, "metric": "depth", "type": "gauge", "help": "", "unit": ""});
     assert_eq!(scraped, json!([orders("a"), orders("b"), depth]));
 }
@@ -56,7 +108,8 @@ async fn a_target_that_is_up_has_the_metadata_of_its_job() {
 #[tokio::test]
 async fn an_agent_has_the_metadata_of_its_host_series() {
     let path = "/api/v1/targets/metadata?match_target=%7Binstance=%22n1%22%7D&metric=node_cpu_seconds_total";
-    let target = json!({"job": "quorate", "instance": "n1", "node": "n1", "cluster": "default"});
+    let target =
+        json!({"job": "quorate", "instance": "n1", "node": "n1", "cluster": "default", "zone": "rack-a"});
     let help = "CPU time spent in each mode.";
     let expect = json!([{"target": target, "type": "counter", "help": help, "unit": "seconds"}]);
     assert_eq!(client().data(path).await, expect);
