@@ -17,10 +17,12 @@ mod data;
 mod first;
 mod fleet;
 mod frames;
+mod hosts;
 mod load;
 mod panels;
 mod remote;
 mod settle;
+mod workload;
 
 use crate::part::Part;
 use crate::query::host::Host;
@@ -74,7 +76,7 @@ pub struct HistoryFlags {
     #[arg(long)]
     history_aggregator: Option<PathBuf>,
     #[command(flatten)]
-    fleet: fleet::FleetFlags,
+    workloads: workload::WorkloadFlags,
 }
 
 /// Starts the servers on the directories of one dataset.
@@ -120,7 +122,7 @@ struct Run<'a> {
     figures: Vec<Figure>,
 }
 
-/// Runs the parts `fleet` and `history`. Each latency is the median of `restarts` restarts.
+/// Runs the parts `fleet`, `hosts` and `history`. Each latency is the median of `restarts` restarts.
 pub async fn measure_parts(
     flags: &HistoryFlags,
     program: &Path,
@@ -128,9 +130,15 @@ pub async fn measure_parts(
     is_asked: &impl Fn(Part) -> bool,
 ) -> anyhow::Result<Vec<Figure>> {
     let mut figures = Vec::new();
-    if is_asked(Part::Fleet) {
-        figures
-            .extend(fleet::measure(&flags.fleet, program, restarts).await.context("fleet benchmark failed")?);
+    let workloads = [
+        (Part::Fleet, fleet::workload(), &flags.workloads.fleet_pods),
+        (Part::Hosts, hosts::workload(), &flags.workloads.fleet_hosts),
+    ];
+    for (part, workload, sizes) in workloads {
+        if is_asked(part) {
+            let measured = workload.measure(sizes, &flags.workloads, program, restarts).await;
+            figures.extend(measured.with_context(|| format!("{} benchmark failed", workload.part))?);
+        }
     }
     if is_asked(Part::History) {
         figures.extend(measure(flags, program, restarts).await.context("history benchmark failed")?);

@@ -53,6 +53,8 @@ pub enum Part {
     History,
     /// First queries, refreshes and disk use of an application fleet, compared with VictoriaMetrics.
     Fleet,
+    /// The same for scraped hosts: a whole dashboard, and alert expressions.
+    Hosts,
     /// Rule evaluation, compared with Prometheus.
     Alert,
     /// Memory of ended series and queries over them, compared with VictoriaMetrics.

@@ -66,6 +66,10 @@ impl Asked {
 type Answer = BTreeMap<String, Vec<(String, f64)>>;
 
 fn series(answer: &[u8]) -> anyhow::Result<Answer> {
+    series_without(answer, "")
+}
+
+fn series_without(answer: &[u8], label: &str) -> anyhow::Result<Answer> {
     let answer: Value = serde_json::from_slice(answer)?;
     let list = answer.pointer("/data/result").and_then(Value::as_array);
     let list = list.with_context(|| format!("no result: {answer}"))?;
@@ -74,7 +78,8 @@ fn series(answer: &[u8]) -> anyhow::Result<Answer> {
         Some((time_of(point), value))
     };
     let one = |one: &Value| {
-        let labels: BTreeMap<String, Value> = serde_json::from_value(one.get("metric")?.clone()).ok()?;
+        let mut labels: BTreeMap<String, Value> = serde_json::from_value(one.get("metric")?.clone()).ok()?;
+        labels.remove(label);
         let points = one.get("values").and_then(Value::as_array).cloned();
         let points = points.or_else(|| one.get("value").map(|value| vec![value.clone()]))?;
         Some((format!("{labels:?}"), points.iter().filter_map(point).collect()))
@@ -116,14 +121,17 @@ fn same(ours: &Answer, theirs: &Answer) -> anyhow::Result<()> {
 
 /// The sum of the differences between two results, as a share of the sum of the first. A missing point counts as 0.
 pub fn difference(ours: &[u8], theirs: &[u8]) -> anyhow::Result<f64> {
-    let (results, mut points) = ([series(ours)?, series(theirs)?], BTreeMap::<_, [f64; 2]>::new());
+    // VictoriaMetrics keeps the metric name in more functions.
+    let results = [series_without(ours, "__name__")?, series_without(theirs, "__name__")?];
+    let mut points = BTreeMap::<_, [f64; 2]>::new();
     for (side, result) in results.iter().enumerate() {
         for (labels, own) in result {
             own.iter().for_each(|(at, value)| points.entry((labels, at)).or_default()[side] = *value);
         }
     }
     let total: f64 = points.values().map(|[own, _]| own.abs()).sum();
-    Ok(points.values().map(|[own, other]| (own - other).abs()).sum::<f64>() / total)
+    let apart: f64 = points.values().map(|[own, other]| (own - other).abs()).sum();
+    Ok(if apart == 0.0 { 0.0 } else { apart / total })
 }
 
 /// Checks that all results have the same number of series.

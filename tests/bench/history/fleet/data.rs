@@ -3,6 +3,7 @@
 //! Each latency bucket gets a Poisson stream of requests. Sums of seconds have all their digits, as client libraries
 //! report them. A pod lives for two hours and ends with staleness markers. The services are deployed at different times.
 
+use crate::history::workload::SECONDS;
 use crate::query::asked::Asked;
 use crate::query::host::Host;
 use quorate_common::rng::{Rng, SeededRng};
@@ -10,7 +11,6 @@ use quorate_promql::cell::STALE;
 use quorate_tests::remote_write::{compress, encode_labels, put_series};
 use std::ops::Range;
 
-pub const SECONDS: i64 = 6 * 3_600;
 const INTERVAL_S: i64 = 15;
 const LIFETIME_TICKS: i64 = 480;
 const REQUEST_TICKS: i64 = 60;
