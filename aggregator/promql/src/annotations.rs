@@ -32,6 +32,14 @@ impl Notes {
 }
 
 impl Notes {
+    /// Adds the annotations of another evaluation.
+    pub(crate) fn extend(&mut self, other: Notes) {
+        for (own, more) in [(&mut self.warnings, other.warnings), (&mut self.infos, other.infos)] {
+            let room = NOTES_MAX.saturating_sub(own.len());
+            own.extend(more.into_iter().take(room));
+        }
+    }
+
     /// Adds the annotations for an operation that combined native histograms.
     pub fn joined(&mut self, joined: Joined, operation: &str, position: &str) {
         if joined.is_reconciled {

@@ -1,6 +1,7 @@
 //! Binary operators: dispatch and scalar operands. Vector-vector operations are in `join` and `set`.
 
 mod join;
+mod operands;
 mod operator;
 mod set;
 
@@ -16,22 +17,6 @@ use promql_parser::parser::token::T_SUB;
 use promql_parser::parser::{BinaryExpr, Expr};
 
 impl Evaluator<'_, '_> {
-    /// Evaluates a binary expression. Left-associative chains (`a or b or c …`) use a loop, to save stack.
-    pub(super) fn binary(&mut self, binary: &BinaryExpr, grid: Grid) -> Result<Value, Error> {
-        let mut row = vec![binary];
-        let mut first = &*binary.lhs;
-        while let Expr::Binary(inner) = first {
-            row.push(inner);
-            first = &inner.lhs;
-        }
-        let mut left = self.eval(first, grid)?;
-        while let Some(binary) = row.pop() {
-            let right = self.eval(&binary.rhs, grid)?;
-            left = self.operate(binary, left, right, grid)?;
-        }
-        Ok(left)
-    }
-
     /// Applies the operator to its evaluated operands.
     pub(super) fn operate(
         &mut self,

@@ -2,17 +2,18 @@
 
 use crate::annotations::Notes;
 use crate::budget::Budget;
-use crate::cell::{ABSENT, is_absent};
+use crate::cell::ABSENT;
 use crate::error::Error;
 use crate::grid::Grid;
 use crate::matrix::{Matrix, Series, Value, finish};
+use crate::narrowing::Requirements;
 use crate::native::{Histograms, Pool};
 use crate::parse::{Query, bare};
-use crate::select::{View, ms_of, value_of};
+use crate::select::value_of;
 use crate::source::{Sample, Source, SourceSeries};
-use crate::window::{Range, Ranges, Samples};
+use crate::window::{Ranges, Samples};
+use promql_parser::parser::Expr;
 use promql_parser::parser::value::ValueType;
-use promql_parser::parser::{Expr, SubqueryExpr};
 
 /// How a query is evaluated.
 #[derive(Debug, Clone, Copy)]
@@ -72,7 +73,9 @@ pub(crate) struct Evaluator<'a, 'b> {
     pub(super) pool: Pool<'a>,
     /// How often it has started again with fewer steps.
     pub(super) retries: usize,
-    options: Options,
+    /// What the operators around the current expression require of its selectors.
+    pub(super) requirements: Requirements,
+    pub(super) options: Options,
 }
 
 /// Evaluates a query. A range query may have no more steps than [`crate::STEPS_MAX`] allows.
@@ -83,9 +86,7 @@ pub fn evaluate(
     budget: &mut Budget<'_>,
 ) -> Result<Answer, Error> {
     options.grid.bounded()?;
-    let pool = Pool::new(source);
-    let mut evaluator =
-        Evaluator { source, budget, query, notes: Notes::default(), pool, retries: 0, options };
+    let mut evaluator = Evaluator::new(query, source, options, budget);
     let data = evaluator.answer()?;
     let histograms = data.histograms(&evaluator.pool);
     Ok(Answer { data, notes: evaluator.notes, histograms })
@@ -105,7 +106,18 @@ impl Data {
     }
 }
 
-impl Evaluator<'_, '_> {
+impl<'a, 'b> Evaluator<'a, 'b> {
+    pub(super) fn new(
+        query: &'a Query,
+        source: &'a dyn Source,
+        options: Options,
+        budget: &'a mut Budget<'b>,
+    ) -> Evaluator<'a, 'b> {
+        let notes = Notes::default();
+        let pool = Pool::new(source);
+        Evaluator { source, budget, query, notes, pool, retries: 0, requirements: Vec::new(), options }
+    }
+
     /// The steps of the whole query.
     pub(super) fn whole(&self) -> Grid {
         self.options.grid
@@ -219,46 +231,6 @@ impl Evaluator<'_, '_> {
             _ => Error::data("expected a range vector"),
         }
     }
-
-    /// A subquery's modifiers, and the steps of its expression.
-    pub(super) fn subquery_steps(&self, subquery: &SubqueryExpr, grid: Grid) -> Result<(View, Grid), Error> {
-        let view = View::new(subquery.at.as_ref(), subquery.offset.as_ref(), self.whole());
-        let range_ms = ms_of(subquery.range);
-        let step_ms = subquery.step.map_or(self.options.subquery_step_ms, ms_of);
-        if step_ms <= 0 {
-            return Error::data("zero or negative step in subquery");
-        }
-        let outer = view.at_ms.map_or(grid, Grid::instant);
-        Ok((view, outer.within(range_ms, view.offset_ms, step_ms)))
-    }
-
-    fn subquery(&mut self, subquery: &SubqueryExpr, grid: Grid) -> Result<Ranges, Error> {
-        let (view, inner) = self.subquery_steps(subquery, grid)?;
-        let matrix = match inner.count {
-            0 => Vec::new(),
-            _ => self.eval_vector_or_scalar(&subquery.expr, inner)?,
-        };
-        // Charge for both times and values, in addition to the matrix.
-        self.budget.make(matrix.len(), inner.count)?;
-        self.budget.make(matrix.len(), inner.count)?;
-        let series = matrix.into_iter().map(|series| range_of(series, inner)).collect();
-        Ok(Ranges { series, view, range_ms: ms_of(subquery.range) })
-    }
-
-    fn eval_vector_or_scalar(&mut self, expr: &Expr, grid: Grid) -> Result<Matrix, Error> {
-        Ok(match self.eval_sliced(expr, grid)? {
-            Value::Vector(matrix) => matrix,
-            Value::Scalar(values) => vec![Series { values, ..Series::empty(Default::default(), false, 0) }],
-            Value::Text(_) => return Error::data("subquery is only allowed on instant vector"),
-        })
-    }
-}
-
-fn range_of(Series { labels, drops_name, values }: Series, grid: Grid) -> Range {
-    let mut samples: Vec<Sample> =
-        grid.times().zip(values).map(|(at_ms, value)| Sample { at_ms, value }).collect();
-    samples.retain(|sample| !is_absent(sample.value));
-    Range { labels, drops_name, run: samples.into() }
 }
 
 fn unfit<T>(kind: &str) -> Result<T, Error> {

@@ -17,6 +17,7 @@ use crate::evaluate::Evaluator;
 use crate::grid::Grid;
 use crate::labels::LabelSet;
 use crate::matrix::{Matrix, Series};
+use crate::narrowing::Narrowing;
 use crate::range::range_position;
 use crate::reduction::Reducer;
 use crate::select_hints::Need;
@@ -65,6 +66,11 @@ impl Groups {
 }
 
 impl Folding<'_> {
+    /// The series that the query needs.
+    pub fn narrowing(&self) -> &Narrowing {
+        &self.stages[0].narrowing
+    }
+
     /// A window for each step of the result, which covers all that the step needs, through any subqueries.
     pub fn windows(&self) -> Need<'static> {
         let mut need = Need { ends: self.grid, back_ms: 0, function: Some("") };

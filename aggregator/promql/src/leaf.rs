@@ -9,7 +9,7 @@
 use crate::error::Error;
 use crate::evaluate::{Evaluator, Options};
 use crate::matrix::{Matrix, Series};
-use crate::parse::{Query, bare, children};
+use crate::parse::{Query, bare, children, descendants};
 use crate::select::{ms_of, offset_ms};
 use crate::source::Selection;
 use crate::threshold_expr::SeriesReduction;
@@ -52,22 +52,18 @@ impl Steps {
 impl Query {
     /// Its leaves, except those under an `@` modifier.
     pub fn leaves(&self) -> Vec<Leaf> {
-        self.leaves_with(Options::instant(0).lookback_ms)
+        self.leaves_of(self.expr(), Options::instant(0).lookback_ms)
     }
 
     /// The least and the greatest age of the samples that a step reads. `None` if it reads none, or if its result
     /// depends on the range of the query.
     pub fn sample_ages_ms(&self, lookback_ms: i64) -> Option<(i64, i64)> {
-        if contains(self.expr(), depends_on_range) {
-            return None;
-        }
-        let ages = self.leaves_with(lookback_ms).into_iter().map(|leaf| (leaf.offset_ms, leaf.back_ms));
-        ages.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
+        sample_ages_ms(self, self.expr(), lookback_ms)
     }
 
-    fn leaves_with(&self, lookback_ms: i64) -> Vec<Leaf> {
+    fn leaves_of(&self, expr: &Expr, lookback_ms: i64) -> Vec<Leaf> {
         let mut leaves = Vec::new();
-        let mut open = vec![(self.expr(), Steps::default())];
+        let mut open = vec![(expr, Steps::default())];
         while let Some((expr, steps)) = open.pop() {
             let leaf = |selector: &VectorSelector, range_ms: i64, reduction: Option<SeriesReduction>| {
                 let own_ms = offset_ms(selector.offset.as_ref());
@@ -105,10 +101,13 @@ impl Query {
     }
 }
 
-/// Whether a test holds for an expression or any part of it.
-fn contains(expr: &Expr, test: fn(&Expr) -> bool) -> bool {
-    let mut open = vec![expr];
-    std::iter::from_fn(|| open.pop().inspect(|&expr| open.extend(children(expr)))).any(test)
+/// Like [`Query::sample_ages_ms`], for a part of the query.
+pub(crate) fn sample_ages_ms(query: &Query, expr: &Expr, lookback_ms: i64) -> Option<(i64, i64)> {
+    if descendants(expr).any(depends_on_range) {
+        return None;
+    }
+    let ages = query.leaves_of(expr, lookback_ms).into_iter().map(|leaf| (leaf.offset_ms, leaf.back_ms));
+    ages.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
 }
 
 /// Whether the outermost operation can give another result at the same step of another range.
@@ -116,7 +115,7 @@ fn depends_on_range(expr: &Expr) -> bool {
     // Such a parameter is checked at all steps if any step has a series. Only a function makes a scalar vary.
     let has_varying_parameter = || {
         let mut scalars = children(expr).into_iter().filter(|it| it.value_type() == ValueType::Scalar);
-        scalars.any(|scalar| contains(scalar, |it| matches!(it, Expr::Call(_))))
+        scalars.any(|scalar| descendants(scalar).any(|it| matches!(it, Expr::Call(_))))
     };
     match expr {
         Expr::VectorSelector(selector) => selector.at.is_some(),

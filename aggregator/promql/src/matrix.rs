@@ -69,7 +69,8 @@ pub(crate) fn merge(matrix: Matrix) -> Result<Matrix, Error> {
     Ok(merged)
 }
 
-fn join(first: &mut Series, other: &Series) -> Result<(), Error> {
+/// Adds the values of `other` to `first`. Fails if both have one at the same step.
+pub(crate) fn join(first: &mut Series, other: &Series) -> Result<(), Error> {
     for (own, value) in first.values.iter_mut().zip(&other.values) {
         match (is_absent(*own), is_absent(*value)) {
             (true, _) => *own = *value,

@@ -69,30 +69,14 @@ impl Query {
 
     /// The number of selectors.
     pub fn selectors(&self) -> usize {
-        let mut count = 0;
-        let mut open = vec![self.expr()];
-        while let Some(expr) = open.pop() {
-            count += usize::from(matches!(expr, Expr::VectorSelector(_) | Expr::MatrixSelector(_)));
-            open.extend(children(expr));
-        }
-        count
+        descendants(&self.expr)
+            .filter(|it| matches!(it, Expr::VectorSelector(_) | Expr::MatrixSelector(_)))
+            .count()
     }
 
     /// The longest range that it reads before a step, in milliseconds.
     pub fn span_ms(&self) -> i64 {
-        let mut longest = 0;
-        let mut open = vec![(&*self.expr, 0_i64)];
-        while let Some((expr, outer_ms)) = open.pop() {
-            let own_ms = match expr {
-                Expr::MatrixSelector(selector) => ms_of(selector.range),
-                Expr::Subquery(subquery) => ms_of(subquery.range),
-                _ => 0,
-            };
-            let span_ms = outer_ms.saturating_add(own_ms);
-            longest = longest.max(span_ms);
-            open.extend(children(expr).into_iter().map(|child| (child, span_ms)));
-        }
-        longest
+        span_ms(&self.expr)
     }
 
     /// Its selections, each with whether it needs more than the latest values.
@@ -142,7 +126,35 @@ fn selectors(expr: &Expr) -> Vec<(&VectorSelector, bool)> {
     found
 }
 
-fn place_of(selector: &VectorSelector) -> usize {
+/// See [`Query::span_ms`].
+pub(crate) fn span_ms(expr: &Expr) -> i64 {
+    let mut longest = 0;
+    let mut open = vec![(expr, 0_i64)];
+    while let Some((expr, outer_ms)) = open.pop() {
+        let own_ms = match expr {
+            Expr::MatrixSelector(selector) => ms_of(selector.range),
+            Expr::Subquery(subquery) => ms_of(subquery.range),
+            _ => 0,
+        };
+        let span_ms = outer_ms.saturating_add(own_ms);
+        longest = longest.max(span_ms);
+        open.extend(children(expr).into_iter().map(|child| (child, span_ms)));
+    }
+    longest
+}
+
+/// An expression and all of its parts.
+pub(crate) fn descendants(expr: &Expr) -> impl Iterator<Item = &Expr> {
+    let mut open = vec![expr];
+    std::iter::from_fn(move || {
+        let expr = open.pop()?;
+        open.extend(children(expr));
+        Some(expr)
+    })
+}
+
+/// The address that identifies a selector within its query.
+pub(crate) fn place_of(selector: &VectorSelector) -> usize {
     std::ptr::from_ref(selector).addr()
 }
 

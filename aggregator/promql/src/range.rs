@@ -154,9 +154,9 @@ impl Evaluator<'_, '_> {
         if let Expr::MatrixSelector(MatrixSelector { vs, range }) = bare(range) {
             let view = View::new(vs.at.as_ref(), vs.offset.as_ref(), self.whole());
             let kind = Kind::Function(name, &parameters);
-            if let Some(mut matrix) =
-                self.reduced(vs, &Reduction { kind, view, grid, back_ms: ms_of(*range) })?
-            {
+            let narrowing = &self.narrowing(vs);
+            let reduction = Reduction { kind, view, grid, back_ms: ms_of(*range), narrowing };
+            if let Some(mut matrix) = self.reduced(vs, &reduction)? {
                 self.check_parameters(expr, name, &parameters, !matrix.is_empty())?;
                 for series in &mut matrix {
                     series.drops_name = !kernel.keeps_name;

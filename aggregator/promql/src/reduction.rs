@@ -6,6 +6,7 @@ use crate::cell::{ABSENT, is_stale, number};
 use crate::error::Error;
 use crate::grid::Grid;
 use crate::labels::LabelSet;
+use crate::narrowing::Narrowing;
 use crate::range::FloatFunction;
 use crate::select::{Steps, View, fill};
 use crate::select_hints::Need;
@@ -24,6 +25,7 @@ pub struct Reduction<'a> {
     pub(crate) grid: Grid,
     /// The range, or the lookback of a selector.
     pub(crate) back_ms: i64,
+    pub(crate) narrowing: &'a Narrowing,
 }
 
 #[derive(Clone, Copy)]
@@ -43,6 +45,11 @@ pub struct Reducer<'a> {
 }
 
 impl<'a> Reduction<'a> {
+    /// The series that the query needs.
+    pub fn narrowing(&self) -> &'a Narrowing {
+        self.narrowing
+    }
+
     /// The windows that it reads.
     pub(crate) fn need(&self) -> Need<'a> {
         let function = if let Kind::Function(name, _) = self.kind { Some(name) } else { None };
@@ -82,7 +89,7 @@ impl Reducer<'_> {
         values: &[f64],
         budget: &Budget<'_>,
     ) -> Result<(usize, Vec<f64>), Error> {
-        let Reduction { kind, view, grid, back_ms } = self.reduction;
+        let Reduction { kind, view, grid, back_ms, .. } = self.reduction;
         let lifetime = |times: &[i64]| {
             let (Some(first), Some(last)) = (times.first(), times.last()) else { return 0..0 };
             let ends = view.ends(grid);

@@ -73,10 +73,10 @@ impl Evaluator<'_, '_> {
         take: fn(Sample) -> f64,
     ) -> Result<Matrix, Error> {
         let view = View::new(selector.at.as_ref(), selector.offset.as_ref(), self.whole());
-        let reduction = Reduction { kind: Kind::Latest(take), view, grid, back_ms: self.lookback_ms() };
-        if grid.count > 1
-            && let Some(matrix) = self.reduced(selector, &reduction)?
-        {
+        let narrowing = &self.narrowing(selector);
+        let reduction =
+            Reduction { kind: Kind::Latest(take), view, grid, back_ms: self.lookback_ms(), narrowing };
+        if let Some(matrix) = self.reduced(selector, &reduction)? {
             return Ok(matrix);
         }
 

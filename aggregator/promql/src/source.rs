@@ -2,11 +2,13 @@
 
 use crate::budget::Budget;
 use crate::error::Error;
+use crate::evaluate::Answer;
 use crate::folding::{Folding, Groups};
 use crate::labels::{LabelSet, NAME};
 use crate::native::NativeHistogram;
 use crate::reduction::{ReducedSeries, Reduction};
 use crate::select_hints::Need;
+use crate::subquery::InnerQuery;
 use promql_parser::label::{MatchOp, Matcher, Matchers};
 use promql_parser::parser::VectorSelector;
 use std::ops::Deref;
@@ -139,6 +141,18 @@ pub trait Source {
         _budget: &mut Budget<'_>,
     ) -> Result<Option<Groups>, Error> {
         Ok(None)
+    }
+
+    /// The result of [`InnerQuery::evaluate`] for all of its steps, some of which may come from an earlier query. `None`
+    /// if the evaluator is to compute them.
+    fn subquery(&self, _inner: &InnerQuery<'_>, _budget: &mut Budget<'_>) -> Result<Option<Answer>, Error> {
+        Ok(None)
+    }
+
+    /// Whether the evaluator may leave out selectors and series that cannot affect the result. A source that tracks
+    /// what a query depends on must see them all.
+    fn allows_skipping(&self) -> bool {
+        false
     }
 
     /// Called when a query has exceeded a limit. Returns the most steps to evaluate at once in another attempt, or

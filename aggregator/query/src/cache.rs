@@ -12,6 +12,9 @@
 
 mod instant;
 pub mod results;
+mod streamed;
+
+pub(crate) use streamed::StreamSize;
 
 use crate::latest::current;
 use crate::selector::{Owner, Selector, owners};
@@ -19,9 +22,7 @@ use crate::tsdb_source::TsdbSource;
 use hashlink::LinkedHashMap;
 use quorate_common::memory;
 use quorate_common::model::node::{Member, NodeId};
-use quorate_promql::{
-    Budget, Error, Need, Overrun, Run, Sample, Selection, SharedSeries, Source, SourceSeries,
-};
+use quorate_promql::{Budget, Error, Overrun, Run, Sample, Selection, SharedSeries, Source, SourceSeries};
 use quorate_tsdb::DataVersion;
 use quorate_tsdb::latest::Live;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -32,8 +33,6 @@ const BYTES_MAX: usize = 128 << 20;
 const SELECTIONS_MAX: usize = 1_024;
 /// Reads are widened to whole hours, the span of a file, up to this many samples.
 const WIDE_SAMPLES_MAX: usize = 4 << 20;
-/// Longer series are decoded about as fast as they are copied from the cache.
-const SERIES_SAMPLES_MAX: usize = 1_000;
 const HOUR_MS: i64 = 3_600_000;
 /// The longest tail that is read from the store and appended to a cached range.
 const FRESH_MS: i64 = 300_000;
@@ -70,6 +69,8 @@ struct Read {
     width: usize,
     /// Sorted by labels; `None` if the samples are not cached.
     series: Option<Vec<SharedSeries>>,
+    /// It was streamed, and has series that are not a node's.
+    prefers_stream: bool,
 }
 
 /// A query source that puts the cache in front of the store.
@@ -120,7 +121,7 @@ impl Source for CachingSource<'_> {
             return self.note(key, editions, selection, (from_ms, to_ms), budget);
         };
 
-        if to_ms > solid_ms && to_ms.saturating_sub(from_ms) < LONG_MS {
+        if !is_worth_keeping(solid_ms, (from_ms, to_ms)) {
             return self.stored.share(selection, from_ms, to_ms, budget);
         }
         if let Some(found) = self.recall(solid_ms, &before, selection, (from_ms, to_ms), budget) {
@@ -146,8 +147,8 @@ impl Source for CachingSource<'_> {
 
         // Do not cache after a read error: the next read may succeed.
         let series = (self.stored.store.unread() == unread).then_some(series);
-        self.held
-            .put(key, Read { members, editions, from_ms: first_ms, to_ms: last_ms, samples, width, series });
+        let read = Read { editions, samples, width, series, ..Read::new(members, (first_ms, last_ms)) };
+        self.held.put(key, read);
         Ok(found)
     }
 
@@ -170,26 +171,6 @@ impl Source for CachingSource<'_> {
 }
 
 impl CachingSource<'_> {
-    /// Whether an earlier request suggests few enough samples per series that caching beats streaming.
-    pub(crate) fn is_preferred(&self, selection: &Selection, need: &Need<'_>) -> bool {
-        self.held.get(&format!("{selection:?}")).is_some_and(|read| {
-            let samples = read.samples_in(need.from_ms(), need.to_ms());
-            read.samples > 0 && samples <= WIDE_SAMPLES_MAX.min(read.width * SERIES_SAMPLES_MAX) as f64
-        })
-    }
-
-    /// Records the size of a selection that was streamed, unless its samples are cached.
-    pub(crate) fn note_streamed(&self, selection: &Selection, need: &Need<'_>, width: usize, samples: usize) {
-        let key = format!("{selection:?}");
-        if self.held.get(&key).is_none_or(|read| read.series.is_none()) {
-            let members = self.members.clone();
-            let from_ms = need.from_ms();
-            let to_ms = need.to_ms();
-            self.held
-                .put(key, Read { members, editions: None, from_ms, to_ms, samples, width, series: None });
-        }
-    }
-
     /// Reads from the store, and records only that the selection was requested.
     fn note(
         &self,
@@ -202,8 +183,10 @@ impl CachingSource<'_> {
         let series = self.stored.share(selection, from_ms, to_ms, budget)?;
         let members = self.members.clone();
         let samples = count(&series);
-        self.held
-            .put(key, Read { members, editions, from_ms, to_ms, samples, width: series.len(), series: None });
+        self.held.put(
+            key,
+            Read { editions, samples, width: series.len(), ..Read::new(members, (from_ms, to_ms)) },
+        );
         Ok(series)
     }
 
@@ -265,6 +248,20 @@ impl CachingSource<'_> {
 }
 
 impl Read {
+    /// An entry that records only a request.
+    fn new(members: Arc<[Member]>, (from_ms, to_ms): (i64, i64)) -> Read {
+        Read {
+            members,
+            editions: None,
+            from_ms,
+            to_ms,
+            samples: 0,
+            width: 0,
+            series: None,
+            prefers_stream: false,
+        }
+    }
+
     /// Widens a range to whole hours, unless that would read too many samples.
     fn widened(&self, from_ms: i64, to_ms: i64) -> (i64, i64) {
         let (first, last) = whole_hours(from_ms, to_ms);
@@ -316,6 +313,11 @@ impl Held {
             kept.bytes -= key.len() + oldest.bytes();
         }
     }
+}
+
+/// Whether a range has not changed, or is so long that reading only its tail saves time.
+fn is_worth_keeping(solid_ms: i64, (from_ms, to_ms): (i64, i64)) -> bool {
+    to_ms <= solid_ms || to_ms.saturating_sub(from_ms) >= LONG_MS
 }
 
 fn whole_hours(from_ms: i64, to_ms: i64) -> (i64, i64) {

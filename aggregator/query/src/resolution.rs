@@ -13,16 +13,18 @@
 mod bucket;
 mod cost;
 mod remote;
+mod subquery;
 pub mod synthesize;
 
-use crate::cache::CachingSource;
+use crate::cache::results::SubqueryCache;
+use crate::cache::{CachingSource, StreamSize};
 use crate::fallback::Fallback;
 use crate::scan::APART_MS;
 use crate::stream::{STREAMED_PER_SAMPLE, Stream, is_latest};
 use crate::tsdb_source::TsdbSource;
 use quorate_promql::{
-    Budget, Error, Folding, Groups, Need, Overrun, ReducedSeries, Reduction, Selection, SharedSeries, Source,
-    SourceSeries,
+    Answer, Budget, Error, Folding, Groups, InnerQuery, Narrowing, Need, Overrun, ReducedSeries, Reduction,
+    Selection, SharedSeries, Source, SourceSeries,
 };
 use quorate_tsdb::Resolution;
 use std::cell::{Cell, RefCell};
@@ -57,6 +59,7 @@ impl RequestedResolution {
 /// A query source that chooses the resolution per selector.
 pub struct ResolutionSource<'a> {
     samples: &'a CachingSource<'a>,
+    subqueries: Option<SubqueryCache<'a>>,
     asked: RequestedResolution,
     /// The query's sample limit.
     samples_max: usize,
@@ -87,6 +90,7 @@ impl<'a> ResolutionSource<'a> {
         let each_max = samples_max / selectors.max(1);
         ResolutionSource {
             samples,
+            subqueries: None,
             asked,
             samples_max,
             each_max,
@@ -152,6 +156,7 @@ impl<'a> ResolutionSource<'a> {
     fn stream<T>(
         &self,
         selection: &Selection,
+        narrowing: &Narrowing,
         need: &Need<'_>,
         budget: &mut Budget<'_>,
         evaluate: impl FnOnce(&Stream<'_>, &mut Budget<'_>) -> Result<(T, usize), Error>,
@@ -173,13 +178,15 @@ impl<'a> ResolutionSource<'a> {
         }
 
         // Cached samples count in full, in every slice.
-        if !self.is_sliced.get() && self.samples.is_preferred(selection, need) {
+        if !self.is_sliced.get() && narrowing.is_empty() && self.samples.is_preferred(selection, need) {
             return Ok(None);
         }
 
         let max =
             if has_rollups { self.each_max } else { self.samples_max }.saturating_mul(STREAMED_PER_SAMPLE);
-        let Some(stream) = self.stored().stream(selection, need, max, budget)? else { return Ok(None) };
+        let Some(stream) = self.stored().stream(selection, narrowing, need, max, budget)? else {
+            return Ok(None);
+        };
         if stream.samples() > max {
             self.is_oversized.set(true);
             let refusal = Err(Overrun::Samples(self.samples_max).into());
@@ -207,8 +214,9 @@ impl<'a> ResolutionSource<'a> {
         }
 
         *budget = trial;
-        if stream.suits_cache(need) {
-            self.samples.note_streamed(selection, need, stream.width(), samples);
+        if narrowing.is_empty() && stream.suits_cache(need) {
+            let size = StreamSize { width: stream.width(), samples, has_written: stream.has_written() };
+            self.samples.note_streamed(selection, need, size);
         }
         Ok(Some(result))
     }
@@ -227,7 +235,8 @@ impl<'a> ResolutionSource<'a> {
         if budget.is_in_memory() || need.is_sparse(APART_MS) || self.samples.is_preferred(selection, need) {
             return Ok(());
         }
-        let stream = self.stored().stream(selection, need, self.samples_max, budget)?;
+        let stream =
+            self.stored().stream(selection, &Narrowing::default(), need, self.samples_max, budget)?;
         let read = budget.clone().read(stream.map_or(0, |stream| stream.samples()));
         Ok(read.inspect_err(|_| self.is_oversized.set(true))?)
     }
@@ -265,10 +274,22 @@ impl Source for ResolutionSource<'_> {
         reduction: &Reduction<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<Option<Vec<ReducedSeries>>, Error> {
-        let streamed = self.stream(selection, need, budget, |stream, budget| {
+        // The latest values of nodes are in memory.
+        if is_latest(need) && (budget.is_in_memory() || !self.stored().has_only_written(selection, need)) {
+            return Ok(None);
+        }
+
+        let streamed = self.stream(selection, reduction.narrowing(), need, budget, |stream, budget| {
+            // Unlike a stream, `last` does not count ended series towards the limit.
+            if is_latest(need) && budget.clone().make(stream.width(), 1).is_err() {
+                return Ok((None, 0));
+            }
             self.width.set(self.width.get().max(stream.width()));
-            stream.reduce(need, reduction, budget)
-        })?;
+            let (series, samples) = stream.reduce(need, reduction, budget)?;
+            Ok((Some(series), samples))
+        });
+
+        let streamed = streamed?.flatten();
         self.is_offered.set(streamed.is_none());
         Ok(streamed)
     }
@@ -284,10 +305,19 @@ impl Source for ResolutionSource<'_> {
         if budget.is_in_memory() || is_latest(need) && !self.stored().has_written(selection, need) {
             return Ok(None);
         }
-        let streamed =
-            self.stream(selection, need, budget, |stream, budget| stream.fold(need, folding, budget))?;
+        let streamed = self.stream(selection, folding.narrowing(), need, budget, |stream, budget| {
+            stream.fold(need, folding, budget)
+        })?;
         self.is_offered.set(streamed.is_none());
         Ok(streamed)
+    }
+
+    fn subquery(&self, inner: &InnerQuery<'_>, budget: &mut Budget<'_>) -> Result<Option<Answer>, Error> {
+        self.cached_subquery(inner, budget)
+    }
+
+    fn allows_skipping(&self) -> bool {
+        true
     }
 
     fn begin_slices(&self) -> Option<usize> {

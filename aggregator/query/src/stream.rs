@@ -11,9 +11,10 @@ use crate::parallel;
 use crate::selector::{Owner, Selector, seen};
 use crate::tsdb_source::{Found, TsdbSource, begin_of, end_of, merged, scope_of};
 use quorate_common::model::node::NodeId;
+use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
 use quorate_promql::cell::ABSENT;
-use quorate_promql::{Budget, Error, Grid, LabelSet, Need, ReducedSeries, Reduction, Selection};
+use quorate_promql::{Budget, Error, Grid, LabelSet, Narrowing, Need, ReducedSeries, Reduction, Selection};
 use quorate_tsdb::{ReadBuffers, ReadPlan, Scope, SeriesId};
 use std::ops::{ControlFlow, Range};
 
@@ -47,11 +48,24 @@ impl TsdbSource<'_> {
         writers.into_iter().any(|id| selector.has_any_within(self.store, Owner::Writer(id), scope(need)))
     }
 
+    /// Whether such a writer may have a matching series, and no node does.
+    pub(crate) fn has_only_written(&self, selection: &Selection, need: &Need<'_>) -> bool {
+        if !self.has_written(selection, need) {
+            return false;
+        }
+
+        let selector = Selector::from(selection.clone()).within(scope_of((need.from_ms(), need.to_ms())));
+        let mut has_nodes = false;
+        selector.each(self.store, self.members_for(&selector), |_, own| has_nodes |= !own.is_empty());
+        !has_nodes
+    }
+
     /// Plans to read the windows of all matching series; `None` if the store cannot. The planning stops above
     /// `samples_max`.
     pub(crate) fn stream(
         &self,
         selection: &Selection,
+        narrowing: &Narrowing,
         need: &Need<'_>,
         samples_max: usize,
         budget: &Budget<'_>,
@@ -63,7 +77,8 @@ impl TsdbSource<'_> {
         let mut found = Vec::new();
 
         let mut wanted = Vec::<(NodeId, Vec<SeriesId>)>::new();
-        let mut add = |owner, series: Vec<Found>| {
+        let mut add = |owner, mut series: Vec<Found>| {
+            series.retain(|(_, spec)| narrowing.needs(|name| shown_value(owner, spec, name)));
             wanted.push((Owner::id(owner), series.iter().map(|(id, _)| *id).collect()));
             found.extend(series.into_iter().map(|one| (owner, one)));
         };
@@ -99,6 +114,11 @@ impl Stream<'_> {
     pub(crate) fn suits_cache(&self, need: &Need<'_>) -> bool {
         let max = if need.ends.count == 1 { CACHED_INSTANT_MAX } else { CACHED_WRITTEN_MAX };
         self.found.iter().filter(|(owner, _)| matches!(owner, Owner::Writer(_))).count() <= max
+    }
+
+    /// Whether some series is not a node's.
+    pub(crate) fn has_written(&self) -> bool {
+        self.found.iter().any(|(owner, _)| matches!(owner, Owner::Writer(_)))
     }
 
     /// See [`ReadPlan::is_retained`].
@@ -260,6 +280,11 @@ impl Task<'_> {
         );
         done.map(|()| samples)
     }
+}
+
+/// The value that a label has in results. If a renamed label clashes with a stored one, matchers see the other.
+fn shown_value<'a>(owner: Owner<'a>, spec: &'a SeriesSpec, name: &str) -> &'a str {
+    seen(owner, spec).find(|(own, value)| own == name && !value.is_empty()).map_or("", |(_, value)| value)
 }
 
 /// Whether only the latest sample at one time is needed.

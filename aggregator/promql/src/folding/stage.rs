@@ -6,6 +6,7 @@ use crate::error::Error;
 use crate::evaluate::Evaluator;
 use crate::functions::{scalars_at, with_scalars};
 use crate::grid::Grid;
+use crate::narrowing::Narrowing;
 use crate::parse::{bare, children};
 use crate::range;
 use crate::reduction::{Kind, Reduction};
@@ -34,6 +35,7 @@ pub(super) struct Stage<'q> {
     pub grid: Grid,
     pub back_ms: i64,
     pub maps: Vec<Map>,
+    pub narrowing: Narrowing,
 }
 
 pub(super) enum Operation<'q> {
@@ -51,7 +53,13 @@ impl Stage<'_> {
             Operation::Latest(take) => Kind::Latest(*take),
             Operation::Function(_, name, parameters) => Kind::Function(name, parameters),
         };
-        Reduction { kind, view: self.view, grid: self.grid, back_ms: self.back_ms }
+        Reduction {
+            kind,
+            view: self.view,
+            grid: self.grid,
+            back_ms: self.back_ms,
+            narrowing: &self.narrowing,
+        }
     }
 }
 
@@ -96,7 +104,8 @@ impl Evaluator<'_, '_> {
         grid: Grid,
     ) -> Option<Pipeline<'q>> {
         let view = View::new(selector.at.as_ref(), selector.offset.as_ref(), self.whole());
-        let stages = vec![Stage { operation, view, grid, back_ms, maps: Vec::new() }];
+        let narrowing = self.narrowing(selector);
+        let stages = vec![Stage { operation, view, grid, back_ms, maps: Vec::new(), narrowing }];
         (grid.count > 0 && view.ends(grid).count == grid.count).then_some(Pipeline {
             selector,
             stages,
@@ -128,6 +137,7 @@ impl Evaluator<'_, '_> {
             grid,
             back_ms: ms_of(subquery.range),
             maps: Vec::new(),
+            narrowing: Narrowing::default(),
         });
         Ok(Some(pipeline))
     }

@@ -65,7 +65,7 @@ impl CachingSource<'_> {
         }
 
         let members = self.members.clone();
-        self.held.put(key, Read { members, editions, from_ms, to_ms, samples: 0, width, series: None });
+        self.held.put(key, Read { editions, width, ..Read::new(members, (from_ms, to_ms)) });
         Ok((1..=SERIES_MAX).contains(&width))
     }
 }

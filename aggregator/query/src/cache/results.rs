@@ -11,6 +11,7 @@ mod promql;
 mod steps;
 
 pub use promql::PromqlRequest;
+pub(crate) use promql::SubqueryCache;
 
 use hashlink::LinkedHashMap;
 use quorate_common::memory;
@@ -85,10 +86,14 @@ impl<'a, V> Lookup<'a, V> {
 }
 
 impl Key {
-    fn new(query: String, Grid { start_ms, step_ms, count }: Grid) -> Key {
-        let length_class = (count as f64).log(LENGTH_FACTOR) as u32;
-        Key { query, step_ms, phase_ms: start_ms.rem_euclid(step_ms.max(1)), length_class }
+    fn new(query: String, grid: Grid) -> Key {
+        let phase_ms = grid.start_ms.rem_euclid(grid.step_ms.max(1));
+        Key { query, step_ms: grid.step_ms, phase_ms, length_class: length_class(grid) }
     }
+}
+
+fn length_class(grid: Grid) -> u32 {
+    (grid.count as f64).log(LENGTH_FACTOR) as u32
 }
 
 impl Default for ResultCache {

@@ -1,13 +1,12 @@
 //! Evaluates PromQL through the result cache. Only results from local raw samples are cached: rollups depend on the
 //! whole range, and changes in a remote store cannot be seen.
 
-use super::{Key, Lookup, ResultCache};
+use super::{Key, Lookup, ResultCache, length_class};
 use crate::cache::{CachingSource, Held};
-use crate::fallback::Fallback;
 use crate::remote::Extent;
 use crate::resolution::{RequestedResolution, ResolutionSource};
 use quorate_common::model::node::Member;
-use quorate_promql::{Answer, Budget, Error, Grid, Limits, Notes, Options, Query, evaluate};
+use quorate_promql::{Answer, Budget, Error, Grid, InnerQuery, Limits, Notes, Options, Query, evaluate};
 use quorate_tsdb::StoreVersion;
 use quorate_tsdb::latest::Live;
 use std::ops::RangeInclusive;
@@ -21,6 +20,21 @@ pub struct PromqlRequest<'a> {
     options: Options,
     resolution: RequestedResolution,
     limits: Limits,
+}
+
+/// The result cache, for the subqueries of one request.
+#[derive(Clone, Copy)]
+pub(crate) struct SubqueryCache<'a> {
+    cache: &'a ResultCache,
+    request: &'a PromqlRequest<'a>,
+}
+
+/// A query or a subquery whose steps can be cached.
+struct Expression {
+    key: Key,
+    grid: Grid,
+    /// The least and the greatest age of the samples that a step reads.
+    ages_ms: (i64, i64),
 }
 
 #[derive(Default)]
@@ -57,7 +71,7 @@ impl<'a> PromqlRequest<'a> {
         source: &CachingSource<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<(Answer, Notes), Error> {
-        self.compute(self.options.grid, source, budget).map(|(answer, notes, _)| (answer, notes))
+        self.compute(self.options.grid, source, None, budget).map(|(answer, notes, _)| (answer, notes))
     }
 
     /// Also returns whether the result may be cached.
@@ -65,19 +79,16 @@ impl<'a> PromqlRequest<'a> {
         &self,
         grid: Grid,
         samples: &CachingSource<'_>,
+        cache: Option<&ResultCache>,
         budget: &mut Budget<'_>,
     ) -> Result<(Answer, Notes, bool), Error> {
-        let source = ResolutionSource::new(
-            samples,
-            self.resolution,
-            (self.limits.samples_max, self.query.selectors()),
-        );
-        let unread = samples.stored.store.unread();
+        let limits = (self.limits.samples_max, self.query.selectors());
+        let subqueries = cache.map(|cache| SubqueryCache { cache, request: self });
+        let source = ResolutionSource::new(samples, self.resolution, limits).with_subqueries(subqueries);
         let answer = evaluate(self.query, &source, Options { grid, ..self.options }, budget)?;
-        let is_retained = !source.fallbacks.borrow().contains(&Fallback::LoadingRetention);
+
+        let is_cacheable = source.is_cacheable();
         let notes = Notes { warnings: source.warnings().into_iter().collect(), infos: source.annotations() };
-        let is_cacheable =
-            is_retained && notes == Notes::default() && samples.stored.store.unread() == unread;
         Ok((answer, notes, is_cacheable))
     }
 
@@ -87,14 +98,6 @@ impl<'a> PromqlRequest<'a> {
             "PromQL {} {} {resolution:?} {limits:?} {text}",
             options.lookback_ms, options.subquery_step_ms
         )
-    }
-
-    /// The least and the greatest age of the samples that a step reads. `None` if the result is not to be cached.
-    fn ages_ms(&self) -> Option<(i64, i64)> {
-        if self.options.grid.count < 2 || matches!(self.resolution, RequestedResolution::Buckets(_)) {
-            return None;
-        }
-        self.query.sample_ages_ms(self.options.lookback_ms)
     }
 }
 
@@ -115,16 +118,48 @@ impl ResultCache {
         source: &CachingSource<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<(Answer, Notes), Error> {
+        if matches!(request.resolution, RequestedResolution::Buckets(_)) {
+            return request.evaluate(source, budget);
+        }
+
+        let Options { grid, lookback_ms, .. } = request.options;
+        let mut last_notes = Notes::default();
+        let mut compute = |grid: Grid, samples: &CachingSource<'_>, budget: &mut Budget<'_>| {
+            let (answer, notes, is_cacheable) = request.compute(grid, samples, Some(self), budget)?;
+            last_notes = notes;
+            Ok((answer, is_cacheable))
+        };
+
+        let ages_ms = if grid.count > 1 { request.query.sample_ages_ms(lookback_ms) } else { None };
+        let reused = match ages_ms {
+            Some(ages_ms) => {
+                let expression = Expression { key: Key::new(request.key(), grid), grid, ages_ms };
+                self.reuse(expression, source, budget, &mut compute)?
+            }
+            None => None,
+        };
+
+        let answer = match reused {
+            Some(answer) => answer,
+            None => compute(grid, source, budget)?.0,
+        };
+        Ok((answer, last_notes))
+    }
+
+    /// Computes the steps that are not cached. `None` if changes to the expression's samples cannot be seen.
+    fn reuse(
+        &self,
+        Expression { key, grid, ages_ms: (least_ms, most_ms) }: Expression,
+        source: &CachingSource<'_>,
+        budget: &mut Budget<'_>,
+        mut compute: impl FnMut(Grid, &CachingSource<'_>, &mut Budget<'_>) -> Result<(Answer, bool), Error>,
+    ) -> Result<Option<Answer>, Error> {
         let store = source.stored.store;
-        let grid = request.options.grid;
-        let Some((least_ms, most_ms)) = request.ages_ms() else { return request.evaluate(source, budget) };
         let span_ms = (grid.start_ms.saturating_sub(most_ms), grid.end_ms().saturating_sub(least_ms));
         let is_local = source.stored.remote_part(None, span_ms, (Extent::Configured, None)).is_none();
-        let Some(version) = store.version() else {
-            return request.evaluate(source, budget);
-        };
+        let Some(version) = store.version() else { return Ok(None) };
         if !is_local {
-            return request.evaluate(source, budget);
+            return Ok(None);
         }
 
         // Only a streamed read can tell whether retention has affected the selected series.
@@ -143,19 +178,44 @@ impl ResultCache {
             };
             store.changed_ms(then.store).into_iter().map(steps).collect()
         };
-        let lookup = Lookup::new(request.key(), grid, Version { store: version, members }, &stale_since);
+        let lookup =
+            Lookup { key, grid, version: Version { store: version, members }, stale_since: &stale_since };
 
         let disabled = Held::disabled();
-        let mut last_notes = Notes::default();
         let answer = self.evaluate(lookup, budget, |part, budget| {
             // The sample cache would read whole hours for a few steps.
             let held = if part == grid && !precedes_deletion { source.held } else { &disabled };
             let samples = CachingSource { held, live: &self.promql.live, ..*source };
-            let (answer, notes, is_cacheable) = request.compute(part, &samples, budget)?;
-            last_notes = notes;
-            Ok((answer, is_cacheable))
+
+            let unread = store.unread();
+            let (answer, is_cacheable) = compute(part, &samples, budget)?;
+            Ok((answer, is_cacheable && store.unread() == unread))
         })?;
-        Ok((answer, last_notes))
+        Ok(Some(answer))
+    }
+}
+
+impl SubqueryCache<'_> {
+    /// Answers a subquery of the request. `None` if its steps cannot be cached.
+    pub(crate) fn evaluate(
+        &self,
+        inner: &InnerQuery<'_>,
+        source: &CachingSource<'_>,
+        budget: &mut Budget<'_>,
+        compute: impl FnMut(Grid, &CachingSource<'_>, &mut Budget<'_>) -> Result<(Answer, bool), Error>,
+    ) -> Result<Option<Answer>, Error> {
+        let grid = inner.grid();
+        if grid.count < 2 {
+            return Ok(None);
+        }
+        let Some(position) = inner.position() else { return Ok(None) };
+        let Some(ages_ms) = inner.sample_ages_ms() else { return Ok(None) };
+
+        // A refresh needs far fewer steps than the first query, so the request's length decides on the entry.
+        let Options { grid: outer, is_instant, .. } = self.request.options;
+        let query = format!("subquery {position} {is_instant} {} {}", outer.step_ms, self.request.key());
+        let key = Key { length_class: length_class(outer), ..Key::new(query, grid) };
+        self.cache.reuse(Expression { key, grid, ages_ms }, source, budget, compute)
     }
 }
 

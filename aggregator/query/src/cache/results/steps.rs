@@ -82,7 +82,7 @@ impl Steps {
                 let own = Grid { start_ms, count: part.len(), ..grid };
                 match compute(own, budget)? {
                     (Answer { data: Data::Vector(series), notes, histograms }, true)
-                        if histograms.is_empty() =>
+                        if histograms.is_empty() && steps.agrees_on_names(&series) =>
                     {
                         steps.replace(part, series, budget)?;
                         steps.annotate(own, notes);
@@ -105,7 +105,7 @@ impl Steps {
         let from = overlap(self.grid, grid);
         let to = overlap(grid, self.grid);
         let series = self.series.iter().map(|old| {
-            let mut new = Series::empty(old.labels.clone(), false, grid.count);
+            let mut new = Series::empty(old.labels.clone(), old.drops_name, grid.count);
             new.values[to.clone()].copy_from_slice(&old.values[from.clone()]);
             new
         });
@@ -116,6 +116,17 @@ impl Steps {
             own.contains(&false).then(|| Annotations { is_intact, ..old.clone() })
         });
         Steps { grid, series: series.collect(), annotations: annotations.collect() }
+    }
+
+    /// Whether no series drops its name in some steps and keeps it in others, as one of a subquery can.
+    fn agrees_on_names(&self, computed: &[Series]) -> bool {
+        if self.series.iter().chain(computed).all(|series| !series.drops_name) {
+            return true;
+        }
+        computed.iter().all(|new| match self.series.binary_search_by(|old| old.labels.cmp(&new.labels)) {
+            Ok(at) => self.series[at].drops_name == new.drops_name,
+            Err(_) => true,
+        })
     }
 
     /// Replaces some steps of all series. `computed` is sorted by labels.
@@ -130,7 +141,7 @@ impl Steps {
         }
 
         let mut cached = std::mem::take(&mut self.series).into_iter().peekable();
-        for Series { labels, values, .. } in computed {
+        for Series { labels, drops_name, values } in computed {
             let is_before = |other: &Series| other.labels != labels && other.labels < labels;
             self.series.extend(std::iter::from_fn(|| cached.next_if(is_before)));
 
@@ -138,7 +149,7 @@ impl Steps {
                 Some(series) => series,
                 None => {
                     budget.grow(self.series.len() + cached.len(), self.grid.count, 0)?;
-                    Series::empty(labels, false, self.grid.count)
+                    Series::empty(labels, drops_name, self.grid.count)
                 }
             };
             for (own, value) in series.values[part.clone()].iter_mut().zip(values) {

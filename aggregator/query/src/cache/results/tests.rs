@@ -14,7 +14,7 @@ use quorate_common::model::time::{BootTime, Now, WallTime};
 use quorate_common::quantity::{Period, Size};
 use quorate_common::rng::{Rng, SeededRng};
 use quorate_promql::cell::{STALE, is_absent};
-use quorate_promql::{Limits, Notes, Options, Query};
+use quorate_promql::{Limits, Notes, Options, Query, evaluate};
 use quorate_tsdb::db::{Config, Db, FileNameRngs};
 use quorate_tsdb::latest::Live;
 use quorate_tsdb::{Append, Sample, Select, UnframedSample};
@@ -22,7 +22,7 @@ use std::path::Path;
 
 const MINUTE_MS: i64 = 60_000;
 const STEP_MS: i64 = 5 * MINUTE_MS;
-const QUERIES: [&str; 12] = [
+const QUERIES: [&str; 17] = [
     "x",
     "sum by (zone) (rate(x[20m]))",
     "rate(x{a='3'}[20m])",
@@ -35,6 +35,26 @@ const QUERIES: [&str; 12] = [
     "x + scalar(count(x offset 1h))",
     "quantile(scalar(max(x)) / 95, x)",
     "sum_over_time(x[10m:5m] @ start())",
+    "sum_over_time(sum by (b) (x)[40m:7m]) - sum_over_time(max by (b) (x)[40m:7m])",
+    "last_over_time((x > 50 unless x offset 5m > 70)[25m:3m])",
+    "count_over_time((x > 50 or vector(0))[20m:2m])",
+    "max_over_time(min_over_time(sum(rate(x[20m]))[15m:5m])[30m:10m])",
+    "last_over_time((x > 60 or -x)[3m:3m])",
+];
+/// Queries in which one operand makes a part of the other irrelevant.
+const SKIPPING: [&str; 12] = [
+    "x > 80 and deriv(x[20m]) < 0",
+    "predict_linear(x[20m], 60) > 40 and x > 80 and on (b) x < 50",
+    "x > 70 unless on (b) sum by (b) (x) > 150",
+    "x > 70 and ignoring (a) max without (a) (x offset 5m) > 50",
+    "x{a='1'} > 50 and on (a) topk(2, x)",
+    "x{a='1'} > 50 and on (a) (x > on (b) group_left avg by (b) (x))",
+    "x{a='1'} and on (a) label_replace(x{a='2'}, 'a', '1', '', '') > 50",
+    "x{a='0'} > 30 and on (zone, node) (x unless x offset 5m > 50)",
+    "x{a='1'} > 50 and on (a) x > scalar(avg(x))",
+    "(x > 80 and x offset 5m > 20) or x offset 10m",
+    "(x > 100) * on (a) x + scalar(sum(x))",
+    "x > 80 and max_over_time((x - on (b) group_left min by (b) (x))[20m:5m]) > 30",
 ];
 
 #[derive(Default)]
@@ -70,8 +90,19 @@ fn write(store: &Db, series: u64, at_ms: i64, value: f64) {
 
 /// The result and its annotations as text.
 fn ask(cache: Option<&ResultCache>, store: &Db, members: &Arc<[Member]>, text: &str, grid: Grid) -> String {
+    let (answer, notes) = answer(cache, store, members, text, grid);
+    format!("{:?} {notes:?} {:?}", answer.notes, rows(&answer.data))
+}
+
+fn answer(
+    cache: Option<&ResultCache>,
+    store: &Db,
+    members: &Arc<[Member]>,
+    text: &str,
+    grid: Grid,
+) -> (Answer, Notes) {
     let (query, limits, live) = (Query::parse(text).unwrap(), Limits::default(), Live::default());
-    let request = PromqlRequest::new(text, &query, Options::range(grid), RequestedResolution::Auto, limits);
+    let request = PromqlRequest::new(text, &query, options(grid), RequestedResolution::Auto, limits);
     let source = CachingSource {
         stored: TsdbSource { members, store },
         members,
@@ -79,49 +110,143 @@ fn ask(cache: Option<&ResultCache>, store: &Db, members: &Arc<[Member]>, text: &
         live: &live,
     };
     let budget = &mut Budget::new(limits, &|| None);
-    let (answer, notes) = match cache {
+    match cache {
         Some(cache) => cache.evaluate_promql(&request, &source, budget).unwrap(),
         None => request.evaluate(&source, budget).unwrap(),
-    };
-    let Data::Vector(series) = answer.data else { panic!("{text}") };
+    }
+}
+
+fn options(grid: Grid) -> Options {
+    if grid.count == 1 { Options::instant(grid.start_ms) } else { Options::range(grid) }
+}
+
+fn rows(data: &Data) -> Vec<String> {
+    let Data::Vector(series) = data else { panic!("{data:?}") };
     let shown = |value: &f64| if is_absent(*value) { " _".to_owned() } else { format!(" {}", *value as f32) };
-    let rows =
-        series.iter().map(|it| it.labels.to_string() + &it.values.iter().map(shown).collect::<String>());
-    format!("{:?} {notes:?} {:?}", answer.notes, rows.collect::<Vec<_>>())
+    series.iter().map(|it| it.labels.to_string() + &it.values.iter().map(shown).collect::<String>()).collect()
+}
+
+/// Calls `check` after each step of seeded writes, some of them late, with a range and an instant to query.
+fn while_changing(seed: u64, retention_s: u64, mut check: impl FnMut(&Db, &Arc<[Member]>, Grid)) {
+    let (clock, mut rng) = (Arc::new(TestClock::default()), SeededRng::new(seed));
+    let store = open(Arc::default(), clock.clone(), retention_s);
+    let mut nodes = members(0);
+    for now_ms in (250..340).map(|step| step * STEP_MS) {
+        clock.0.store(now_ms.cast_unsigned(), Ordering::Relaxed);
+        for series in [0, 1, 2, rng.below(4)] {
+            let age_ms = if rng.below(6) == 0 { rng.below(150) * 60_000 } else { rng.below(300_000) };
+            let value = if rng.below(9) == 0 { STALE } else { rng.below(100) as f64 };
+            write(&store, series, now_ms - age_ms.cast_signed(), value);
+        }
+        match rng.below(30) {
+            0 => store.forget(NodeId(1)),
+            1 => nodes = members(now_ms),
+            _ => {}
+        }
+        store.commit().unwrap();
+        assert!(store.keep_up(clock.now()).is_empty());
+
+        let start_ms = now_ms - (27 + rng.below(4).cast_signed()) * STEP_MS;
+        check(&store, &nodes, Grid { start_ms, step_ms: STEP_MS, count: 29 + rng.below(2) as usize });
+        check(&store, &nodes, Grid::instant(now_ms - rng.below(60_000).cast_signed()));
+    }
+    assert_eq!(store.deleted_until() > WallTime(0), retention_s == 3_600);
 }
 
 #[test]
 fn cached_results_equal_plain_ones() {
     for (seed, retention_s) in [(1, 86_400), (2, 3_600)] {
-        let (clock, mut rng, cache) =
-            (Arc::new(TestClock::default()), SeededRng::new(seed), ResultCache::default());
-        let store = open(Arc::default(), clock.clone(), retention_s);
-        let (mut nodes, hits) = (members(0), HITS.load(Ordering::Relaxed));
-        for now_ms in (250..340).map(|step| step * STEP_MS) {
-            clock.0.store(now_ms.cast_unsigned(), Ordering::Relaxed);
-            for series in [0, 1, 2, rng.below(4)] {
-                let age_ms = if rng.below(6) == 0 { rng.below(150) * 60_000 } else { rng.below(300_000) };
-                let value = if rng.below(9) == 0 { STALE } else { rng.below(100) as f64 };
-                write(&store, series, now_ms - age_ms.cast_signed(), value);
-            }
-            match rng.below(30) {
-                0 => store.forget(NodeId(1)),
-                1 => nodes = members(now_ms),
-                _ => {}
-            }
-            store.commit().unwrap();
-            assert!(store.keep_up(clock.now()).is_empty());
+        let (cache, hits) = (ResultCache::default(), HITS.load(Ordering::Relaxed));
+        while_changing(seed, retention_s, |store, nodes, grid| {
             for text in QUERIES {
-                let start_ms = now_ms - (27 + rng.below(4).cast_signed()) * STEP_MS;
-                let grid = Grid { start_ms, step_ms: STEP_MS, count: 29 + rng.below(2) as usize };
-                let [cached, plain] =
-                    [Some(&cache), None].map(|cache| ask(cache, &store, &nodes, text, grid));
-                assert_eq!(cached, plain, "seed {seed}: {text} at {now_ms}");
+                let [cached, plain] = [Some(&cache), None].map(|cache| ask(cache, store, nodes, text, grid));
+                assert_eq!(cached, plain, "seed {seed}: {text} at {grid:?}");
+            }
+        });
+        assert!(HITS.load(Ordering::Relaxed) > hits + 3_000);
+    }
+}
+
+#[test]
+fn skipping_changes_no_value() {
+    let (cache, mut with_values) = (ResultCache::default(), std::collections::BTreeSet::new());
+    while_changing(3, 86_400, |store, members, grid| {
+        for text in SKIPPING {
+            let (query, budget) =
+                (Query::parse(text).unwrap(), &mut Budget::new(Limits::default(), &|| None));
+            let whole = evaluate(&query, &TsdbSource { members, store }, options(grid), budget).unwrap();
+            let (skipped, _) = answer(Some(&cache), store, members, text, grid);
+            assert_eq!(rows(&skipped.data), rows(&whole.data), "{text} at {grid:?}");
+            if !rows(&whole.data).is_empty() {
+                with_values.insert(text);
             }
         }
-        assert!(HITS.load(Ordering::Relaxed) > hits + 3_000);
-        assert_eq!(store.deleted_until() > WallTime(0), retention_s == 3_600);
+    });
+    assert_eq!(with_values.len(), SKIPPING.len() - 1, "only `x > 100` is always empty");
+}
+
+/// Evaluates a query within a limit on the samples that it reads.
+fn within(cache: &ResultCache, store: &Db, text: &str, grid: Grid, samples_max: usize) -> Result<(), Error> {
+    let (query, live, members) = (Query::parse(text).unwrap(), Live::default(), &members(0));
+    let request =
+        PromqlRequest::new(text, &query, options(grid), RequestedResolution::Samples, Limits::default());
+    let source = CachingSource {
+        stored: TsdbSource { members, store },
+        members,
+        held: &Held::disabled(),
+        live: &live,
+    };
+    let budget = &mut Budget::new(Limits::default(), &|| None);
+    budget.read(Limits::default().samples_max - samples_max).unwrap();
+    cache.evaluate_promql(&request, &source, budget).map(drop)
+}
+
+#[test]
+fn a_repeated_subquery_reads_no_samples() {
+    let (cache, store) = (ResultCache::default(), filled(Arc::default()));
+    let ask = |at_ms, samples_max| {
+        within(&cache, &store, "max_over_time(sum(x)[2h:10m])", Grid::instant(at_ms), samples_max)
+    };
+    assert!(ask(300 * STEP_MS, 0).is_err());
+    ask(300 * STEP_MS, 1_000).unwrap();
+    ask(301 * STEP_MS, 0).unwrap();
+}
+
+#[test]
+fn reads_only_the_series_that_can_match() {
+    let (cache, store) = (ResultCache::default(), filled(Arc::default()));
+    for (series, step) in (1..40).flat_map(|series| (250..310).map(move |step| (series, step))) {
+        write(&store, series, step * STEP_MS, 1.0);
     }
+
+    let ask =
+        |text| within(&cache, &store, text, Grid { start_ms: 260 * STEP_MS, step_ms: STEP_MS, count: 40 }, 5);
+    assert!(ask("x{a='7'} or deriv(x[20m])").is_err());
+    ask("x{a='7'} and deriv(x[20m])").unwrap();
+    ask("deriv(x[20m]) and x{a='7'} > 0").unwrap();
+    ask("(x{a='7'} > 1) / deriv(x[20m])").unwrap();
+}
+
+#[test]
+fn matches_a_renamed_label_that_clashes_with_a_stored_one() {
+    let store = filled(Arc::default());
+    let labels = Labels::new([("node", "renamed"), ("exported_node", "stored")]).unwrap();
+    let id = store.intern(NodeId(1), &quorate_tsdb::owner::series("y".into(), labels));
+    let sample = Sample { at: WallTime(309 * STEP_MS * 1_000_000), value: 1.0 };
+    store.put(NodeId(1), SeriesClass::Other, &[UnframedSample { id, sample }]);
+
+    let grid = Grid { start_ms: 308 * STEP_MS, step_ms: STEP_MS, count: 2 };
+    let [alone, matched] =
+        ["y", "y and y"].map(|text| rows(&answer(None, &store, &members(0), text, grid).0.data));
+    assert_eq!((matched.len(), matched), (1, alone));
+}
+
+#[test]
+fn a_subquery_joins_both_sides_of_or() {
+    let store = filled(Arc::default());
+    let text = "count_over_time((sum(x and on () vector(time() % 600) == 0) or vector(0))[1h:5m])";
+    let (answer, _) = answer(None, &store, &members(0), text, Grid::instant(300 * STEP_MS));
+    assert_eq!(rows(&answer.data), ["{} 12"]);
 }
 
 /// A store with a sample at each of the steps 250 to 309, of which the older ones are in blocks.
