@@ -4,7 +4,7 @@
 use super::query::parse;
 use crate::http::envelope::Failure;
 use crate::scheduler::Weight;
-use hashlink::LruCache;
+use hashlink::LinkedHashMap;
 use quorate_common::clock::worked;
 use quorate_promql::Query;
 use quorate_query::selector::Selector;
@@ -12,8 +12,12 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// Capacity of the LRU cache.
-const QUERIES_MAX: usize = 128;
+/// Capacity of the LRU cache, in plain queries. One dashboard can have hundreds.
+const WEIGHT_MAX: usize = 2_048;
+/// A regex and its match cache take as much memory as this many plain queries.
+const PATTERN_WEIGHT: usize = 4;
+/// A query with a long or complex regex weighs as much as one with the most regexes.
+const HEAVY_WEIGHT: usize = PATTERNS_MAX * PATTERN_WEIGHT;
 /// Queries that are longer or have more or larger regexes are not cached.
 const TEXT_BYTES_MAX: usize = 1_024;
 const PATTERNS_MAX: usize = 4;
@@ -69,20 +73,40 @@ impl CachedQuery {
 }
 
 /// The parse cache. Clones share state.
-#[derive(Clone)]
-pub(crate) struct ParseCache(Arc<Mutex<LruCache<String, Arc<CachedQuery>>>>);
+#[derive(Clone, Default)]
+pub(crate) struct ParseCache(Arc<Mutex<Entries>>);
 
-impl Default for ParseCache {
-    fn default() -> ParseCache {
-        ParseCache(Arc::new(Mutex::new(LruCache::new(QUERIES_MAX))))
+#[derive(Default)]
+struct Entries {
+    /// Least recently used first.
+    queries: LinkedHashMap<String, Arc<CachedQuery>>,
+    weight: usize,
+}
+
+impl Entries {
+    fn insert(&mut self, text: &str, known: Arc<CachedQuery>) {
+        self.weight += cache_weight(&known.query);
+        if let Some(twin) = self.queries.insert(text.to_owned(), known) {
+            self.weight -= cache_weight(&twin.query);
+        }
+
+        while self.weight > WEIGHT_MAX
+            && let Some((_, oldest)) = self.queries.pop_front()
+        {
+            self.weight -= cache_weight(&oldest.query);
+        }
     }
+}
+
+fn cache_weight(query: &Query) -> usize {
+    if query.pattern_bytes() > 0 { HEAVY_WEIGHT } else { (query.patterns() * PATTERN_WEIGHT).max(1) }
 }
 
 impl ParseCache {
     /// Returns the cached query, or parses it.
     pub(crate) fn parse(&self, text: &str) -> Result<Arc<CachedQuery>, Failure> {
         let lately = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = lately().get(text) {
+        if let Some(known) = lately().queries.to_back(text) {
             return Ok(known.clone());
         }
 
@@ -99,7 +123,7 @@ impl ParseCache {
             && known.query.patterns() <= PATTERNS_MAX
             && known.query.pattern_bytes() <= PATTERN_BYTES_MAX
         {
-            lately().insert(text.to_owned(), known.clone());
+            lately().insert(text, known.clone());
         }
         Ok(known)
     }
@@ -113,11 +137,13 @@ mod tests {
     fn retains_recently_used_queries() {
         let queries = ParseCache::default();
         let first = queries.parse("a").unwrap();
-        for at in 0..10 * QUERIES_MAX {
+        for at in 0..2 * WEIGHT_MAX {
             queries.parse(&format!("b{at}")).unwrap();
             assert!(Arc::ptr_eq(&first, &queries.parse("a").unwrap()), "{at}");
         }
-        assert_eq!(queries.0.lock().unwrap().len(), QUERIES_MAX);
+        assert_eq!(queries.0.lock().unwrap().queries.len(), WEIGHT_MAX);
+        queries.parse(r#"a{b=~"c.",d=~"e."}"#).unwrap();
+        assert_eq!(queries.0.lock().unwrap().queries.len(), WEIGHT_MAX + 1 - 2 * PATTERN_WEIGHT);
         let patterns = r#"a{b=~"c.",d=~"e.",f!~"g.",h=~"i.",j=~"k."}"#;
         assert!(!Arc::ptr_eq(&queries.parse(patterns).unwrap(), &queries.parse(patterns).unwrap()));
         assert!(queries.parse("(").is_err());
