@@ -75,6 +75,7 @@ pub(crate) struct Evaluator<'a, 'b> {
     pub(super) retries: usize,
     /// What the operators around the current expression require of its selectors.
     pub(super) requirements: Requirements,
+    pub(super) is_in_subquery: bool,
     pub(super) options: Options,
 }
 
@@ -115,7 +116,17 @@ impl<'a, 'b> Evaluator<'a, 'b> {
     ) -> Evaluator<'a, 'b> {
         let notes = Notes::default();
         let pool = Pool::new(source);
-        Evaluator { source, budget, query, notes, pool, retries: 0, requirements: Vec::new(), options }
+        Evaluator {
+            source,
+            budget,
+            query,
+            notes,
+            pool,
+            retries: 0,
+            requirements: Vec::new(),
+            is_in_subquery: false,
+            options,
+        }
     }
 
     /// The steps of the whole query.
@@ -129,6 +140,11 @@ impl<'a, 'b> Evaluator<'a, 'b> {
 
     pub(super) fn is_instant(&self) -> bool {
         self.options.is_instant
+    }
+
+    /// Whether the order of the current expression's series has a meaning. It has none over a range of steps.
+    pub(super) fn has_order(&self) -> bool {
+        self.is_instant() && !self.is_in_subquery
     }
 
     fn answer(&mut self) -> Result<Data, Error> {
@@ -279,9 +295,13 @@ mod tests {
 
     #[test]
     fn deepest_query_fits_in_small_stack() {
-        for (before, after, levels) in
-            [("abs(", ")", 98), ("-(", ")", 49), ("max_over_time(", "[1m:1m])", 49)]
-        {
+        for (before, after, levels) in [
+            ("abs(", ")", 98),
+            ("-(", ")", 49),
+            ("max_over_time(", "[1m:1m])", 49),
+            ("x and (", ")", 49),
+            ("x ^ ", "", 98),
+        ] {
             let text = format!("{}x{}", before.repeat(levels), after.repeat(levels));
             let thread = std::thread::Builder::new().stack_size(1 << 20);
             let worker = thread.spawn(move || ask(&text, Limits::default(), &|| None).is_ok()).unwrap();

@@ -6,13 +6,14 @@
 //! ```
 
 use crate::aggregate::is_kept;
+use crate::error::Error;
 use crate::evaluate::Evaluator;
 use crate::functions::with_scalars;
 use crate::labels::NAME;
 use crate::matrix::Series;
 use crate::parse::{children, place_of};
 use crate::{number, range};
-use promql_parser::parser::token::T_COUNT_VALUES;
+use promql_parser::parser::token::{T_COUNT_VALUES, T_LOR, T_LUNLESS};
 use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{BinaryExpr, Expr, LabelModifier, VectorSelector};
 use std::collections::HashSet;
@@ -52,9 +53,14 @@ impl Evaluator<'_, '_> {
     }
 
     /// Narrows one operand of `binary` to what can match `known`, the series of the other.
-    pub(super) fn narrow(&mut self, binary: &BinaryExpr, known: &[Series], operand: &Expr) {
+    pub(super) fn narrow(
+        &mut self,
+        binary: &BinaryExpr,
+        known: &[Series],
+        operand: &Expr,
+    ) -> Result<(), Error> {
         let known: Vec<&Series> = known.iter().filter(|series| series.has_values()).collect();
-        let Some(first) = known.first() else { return };
+        let Some(first) = known.first() else { return Ok(()) };
 
         for (name, _) in first.labels.iter().filter(|(name, _)| *name != NAME && is_matched(name, binary)) {
             let selectors = origins(operand, name);
@@ -63,10 +69,13 @@ impl Evaluator<'_, '_> {
             }
 
             let values: HashSet<&str> = known.iter().map(|series| series.labels.get(name)).collect();
+            self.budget.take(values.iter().map(|value| size_of::<String>() + value.len()).sum())?;
+
             let values = values.into_iter().map(str::to_owned).collect();
             let label = Arc::new(LabelValues { name: name.to_owned(), values });
             self.requirements.extend(selectors.into_iter().map(|it| (place_of(it), label.clone())));
         }
+        Ok(())
     }
 }
 
@@ -96,6 +105,8 @@ fn keeps_values_apart(expr: &Expr, label: &str) -> bool {
         Expr::Aggregate(aggregate) => {
             aggregate.op.id() != T_COUNT_VALUES && is_kept(label, aggregate.modifier.as_ref())
         }
+        // If only one of their sides were narrowed, the other could add series, and so cause duplicates.
+        Expr::Binary(binary) if matches!(binary.op.id(), T_LOR | T_LUNLESS) => false,
         Expr::Binary(binary) => is_scalar(&binary.lhs) || is_scalar(&binary.rhs) || is_matched(label, binary),
         Expr::Call(call) => {
             let name = call.func.name;
@@ -130,7 +141,8 @@ mod tests {
         for (text, expected) in [
             ("-abs(rate(a[1m])) > 1", "a"),
             ("clamp_max(a, scalar(b))", "a"),
-            ("sum by (l) (a) / sum without (m) (b) or c", "a b c"),
+            ("sum by (l) (a) / sum without (m) (b) and c", "a b c"),
+            ("a or b unless c", ""),
             ("topk by (l) (scalar(b), a)", "a"),
             ("a / ignoring (m) b", "a b"),
             ("a / ignoring (l) b", ""),

@@ -98,7 +98,11 @@ impl Evaluator<'_, '_> {
 
     /// The series of a subquery's expression, sorted by labels.
     fn inner_series(&mut self, expr: &Expr, grid: Grid) -> Result<Matrix, Error> {
-        match self.eval_sliced(expr, grid)? {
+        let was_in_subquery = std::mem::replace(&mut self.is_in_subquery, true);
+        let value = self.eval_sliced(expr, grid);
+        self.is_in_subquery = was_in_subquery;
+
+        match value? {
             Value::Vector(matrix) => one_per_label_set(matrix),
             Value::Scalar(values) => {
                 Ok(vec![Series { values, ..Series::empty(Default::default(), false, 0) }])

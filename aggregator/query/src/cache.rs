@@ -70,7 +70,7 @@ struct Read {
     /// Sorted by labels; `None` if the samples are not cached.
     series: Option<Vec<SharedSeries>>,
     /// It was streamed, and has series that are not a node's.
-    prefers_stream: bool,
+    has_streamed_written: bool,
 }
 
 /// A query source that puts the cache in front of the store.
@@ -258,7 +258,7 @@ impl Read {
             samples: 0,
             width: 0,
             series: None,
-            prefers_stream: false,
+            has_streamed_written: false,
         }
     }
 

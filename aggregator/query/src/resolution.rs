@@ -280,16 +280,17 @@ impl Source for ResolutionSource<'_> {
         }
 
         let streamed = self.stream(selection, reduction.narrowing(), need, budget, |stream, budget| {
-            // Unlike a stream, `last` does not count ended series towards the limit.
-            if is_latest(need) && budget.clone().make(stream.width(), 1).is_err() {
-                return Ok((None, 0));
-            }
             self.width.set(self.width.get().max(stream.width()));
-            let (series, samples) = stream.reduce(need, reduction, budget)?;
-            Ok((Some(series), samples))
+            stream.reduce(need, reduction, budget)
         });
 
-        let streamed = streamed?.flatten();
+        // Unlike a stream, `last` does not count ended series towards the limits.
+        let is_too_wide = matches!(streamed, Err(Error::Overrun(Overrun::Series(..) | Overrun::Samples(_))));
+        if is_too_wide && is_latest(need) {
+            return Ok(None);
+        }
+
+        let streamed = streamed?;
         self.is_offered.set(streamed.is_none());
         Ok(streamed)
     }

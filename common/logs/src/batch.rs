@@ -47,6 +47,11 @@ impl Batch {
         &self.streams
     }
 
+    /// The lines and metadata of all entries, without separators.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
     /// The entries, each with the number of its stream.
     pub fn entries(&self) -> impl Iterator<Item = (usize, Entry<'_>)> {
         let mut rest = self.text.as_str();

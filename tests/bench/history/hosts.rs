@@ -16,15 +16,20 @@ pub fn workload() -> Workload {
         queries: queries::dashboard(&data::instance(7)),
         minutes: Some(GRAPH_MINUTES),
         connections: BROWSER_CONNECTIONS,
+        empty: 0,
     };
     let instant_rules = Case {
         name: "instant_rules",
         queries: queries::RULES.map(|(_, query)| query.to_owned()).into(),
         minutes: None,
         connections: 1,
+        empty: queries::SILENT_RULES.len(),
     };
 
     let mut cases = vec![dashboard, instant_rules];
-    cases.extend(queries::RULES.map(|(name, query)| Case::graph(name, GRAPH_MINUTES, query)));
+    for (name, query) in queries::RULES {
+        let empty = usize::from(queries::SILENT_RULES.contains(&name));
+        cases.push(Case { empty, ..Case::graph(name, GRAPH_MINUTES, query) });
+    }
     Workload { part: "hosts", size_flag: "--fleet-hosts", write: data::write, cases }
 }

@@ -58,6 +58,8 @@ pub struct Case {
     /// The range of the graphs; `None` for instant queries.
     pub minutes: Option<i64>,
     pub connections: usize,
+    /// How many of the queries match nothing.
+    pub empty: usize,
 }
 
 /// The first requests, or the refreshes, of a case on one server.
@@ -70,7 +72,7 @@ struct Timing {
 impl Case {
     /// One range query.
     pub fn graph(name: &'static str, minutes: i64, query: &str) -> Case {
-        Case { name, queries: vec![query.to_owned()], minutes: Some(minutes), connections: 1 }
+        Case { name, queries: vec![query.to_owned()], minutes: Some(minutes), connections: 1, empty: 0 }
     }
 
     fn paths(&self, end_s: i64) -> Vec<String> {
@@ -177,6 +179,13 @@ impl Workload {
 
 /// Prints each query whose results differ too much.
 fn largest_difference(case: &Case, own: &Timing, peer: &Timing) -> f64 {
+    let is_empty = |body: &&Vec<u8>| String::from_utf8_lossy(body).contains(r#""result":[]"#);
+    let empty = own.bodies.iter().filter(is_empty).count();
+    if empty != case.empty {
+        println!("  {empty} results of {} are empty, expected {}", case.name, case.empty);
+        return f64::INFINITY;
+    }
+
     let mut largest = 0.0_f64;
     for ((query, own), peer) in case.queries.iter().zip(&own.bodies).zip(&peer.bodies) {
         let apart = difference(own, peer);

@@ -12,8 +12,10 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// Capacity of the LRU cache, in plain queries. One dashboard can have hundreds.
+/// Capacity of the LRU cache, in short, plain queries. One dashboard can have hundreds.
 const WEIGHT_MAX: usize = 2_048;
+/// The size of a syntax tree grows with the text.
+const TEXT_BYTES_PER_WEIGHT: usize = 64;
 /// A regex and its match cache take as much memory as this many plain queries.
 const PATTERN_WEIGHT: usize = 4;
 /// A query with a long or complex regex weighs as much as one with the most regexes.
@@ -26,7 +28,7 @@ const PATTERN_BYTES_MAX: usize = 2 << 20;
 const SHORT_MAX: Duration = Duration::from_millis(50);
 /// After this many failed inline attempts, only every 64th run is tried inline.
 const MISSES_MAX: u32 = 6;
-/// Data is read on the first run and cached on the second, so only the third can run inline.
+/// Data is cached on the second run at the earliest, so the first two cannot run inline.
 const FIRST_SKIPPED: u32 = 2;
 
 /// A parsed query and its scheduling history.
@@ -85,28 +87,30 @@ struct Entries {
 
 impl Entries {
     fn insert(&mut self, text: &str, known: Arc<CachedQuery>) {
-        self.weight += cache_weight(&known.query);
+        self.weight += cache_weight(text, &known.query);
         if let Some(twin) = self.queries.insert(text.to_owned(), known) {
-            self.weight -= cache_weight(&twin.query);
+            self.weight -= cache_weight(text, &twin.query);
         }
 
         while self.weight > WEIGHT_MAX
-            && let Some((_, oldest)) = self.queries.pop_front()
+            && let Some((text, oldest)) = self.queries.pop_front()
         {
-            self.weight -= cache_weight(&oldest.query);
+            self.weight -= cache_weight(&text, &oldest.query);
         }
     }
 }
 
-fn cache_weight(query: &Query) -> usize {
-    if query.pattern_bytes() > 0 { HEAVY_WEIGHT } else { (query.patterns() * PATTERN_WEIGHT).max(1) }
+fn cache_weight(text: &str, query: &Query) -> usize {
+    let patterns = if query.pattern_bytes() > 0 { HEAVY_WEIGHT } else { query.patterns() * PATTERN_WEIGHT };
+    let text = text.len().div_ceil(TEXT_BYTES_PER_WEIGHT);
+    patterns.max(text)
 }
 
 impl ParseCache {
     /// Returns the cached query, or parses it.
     pub(crate) fn parse(&self, text: &str) -> Result<Arc<CachedQuery>, Failure> {
-        let lately = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = lately().queries.to_back(text) {
+        let entries = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = entries().queries.to_back(text) {
             return Ok(known.clone());
         }
 
@@ -123,7 +127,7 @@ impl ParseCache {
             && known.query.patterns() <= PATTERNS_MAX
             && known.query.pattern_bytes() <= PATTERN_BYTES_MAX
         {
-            lately().insert(text, known.clone());
+            entries().insert(text, known.clone());
         }
         Ok(known)
     }

@@ -10,7 +10,7 @@ use quorate_common::model::cluster::NodeVerdict;
 use quorate_common::model::label::Labels;
 use quorate_common::model::node::{Liveness, Member};
 use quorate_common::model::time::WallTime;
-use quorate_promql::labels::NAME;
+use quorate_promql::labels::{LabelSet, NAME};
 use quorate_proto::convert::{timestamp, wall_time};
 use quorate_proto::v1::Target;
 use quorate_query::host_job;
@@ -26,6 +26,7 @@ const TARGETS_MAX: usize = 100_000;
 const NEVER: &str = "0001-01-01T00:00:00Z";
 
 /// A list of active targets.
+#[derive(Default)]
 pub(crate) struct Active {
     /// The agents, then what is scraped, by job and URL.
     pub targets: Vec<Target>,
@@ -50,7 +51,7 @@ pub(crate) async fn list(
     api.answer(Weight::Light, &parameters, move |_| {
         let is_pool = |name: &str| pool.as_deref().is_none_or(|pool| pool == name);
         let snapshot = own.snapshots.borrow().clone();
-        let active = active(&own, TARGETS_MAX, |target| shows_active && is_pool(&target.job));
+        let active = if shows_active { active(&own, TARGETS_MAX, |target| is_pool(&target.job)) } else { Active::default() };
         let mut left_out = active.left_out;
         let active: Vec<Value> = active.targets.into_iter().map(to_json).collect();
 
@@ -113,6 +114,8 @@ pub(crate) fn active(api: &Prometheus, scraped_max: usize, is_wanted: impl Fn(&T
             wanted += 1;
             let list = if target.state == "up" { &mut up } else { &mut others };
             list.push(target);
+
+            // Those that are up get the room that the others leave.
             others.truncate(scraped_max);
             up.truncate(scraped_max - others.len());
         }
@@ -182,8 +185,8 @@ fn on_node(member: &Member, own: &BTreeMap<String, String>) -> BTreeMap<String, 
     };
 
     let series = owner::series("up".into(), labels);
-    let labels = seen(member, &series).filter(|(name, _)| name != NAME);
-    labels.map(|(name, value)| (name.into_owned(), value.to_owned())).collect()
+    let labels = LabelSet::new(seen(member, &series)).without(NAME);
+    labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 pub(super) fn agent(api: &Prometheus, node: &NodeVerdict) -> Target {

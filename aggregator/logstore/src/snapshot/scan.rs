@@ -120,11 +120,12 @@ impl Scanner<'_> {
 
     fn segment(&mut self, segment: &Segment) {
         let Segment { batch, first_order, .. } = segment;
-        let scan = self.snapshot.visible(self.scan, self.snapshot.block_of(segment));
-        let selected: Vec<bool> = batch.streams().iter().map(self.scan.streams).collect();
-        if !selected.contains(&true) {
+        if !batch.streams().iter().any(self.scan.streams) || !self.needles.matches(batch.text().as_bytes()) {
             return;
         }
+
+        let scan = self.snapshot.visible(self.scan, self.snapshot.block_of(segment));
+        let selected: Vec<bool> = batch.streams().iter().map(self.scan.streams).collect();
 
         self.stats.chunks += 1;
         self.stats.lines += batch.len() as u64;

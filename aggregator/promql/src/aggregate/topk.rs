@@ -31,7 +31,7 @@ impl Evaluator<'_, '_> {
         for group in groups {
             self.budget.make(group.members.len(), parameter.len())?;
             let mut members: Vec<&Series> = group.members.iter().filter_map(|at| matrix.get(*at)).collect();
-            if !self.is_instant() {
+            if !self.has_order() {
                 // The input's order depends on the range. A step's result must not, because it is cached.
                 members.sort_by(|left, right| left.labels.cmp(&right.labels));
             }

@@ -8,53 +8,58 @@ use crate::parse::{bare, span_ms};
 use promql_parser::parser::token::{T_LAND, T_LOR};
 use promql_parser::parser::{BinaryExpr, Expr};
 
+/// The most right operands that a chain holds while it evaluates its left ones.
+const HELD_OPERANDS_MAX: usize = 2;
+
 /// An operator that waits for its left operand.
 struct Pending<'q> {
     binary: &'q BinaryExpr,
     /// Set if it was evaluated first.
     right: Option<Matrix>,
     /// The number of requirements that hold outside this operator.
-    requirements: usize,
+    outer_requirements: usize,
 }
 
 impl Evaluator<'_, '_> {
     /// Evaluates a binary expression.
     pub(crate) fn binary(&mut self, binary: &BinaryExpr, grid: Grid) -> Result<Value, Error> {
-        let requirements = self.requirements.len();
+        let outer_requirements = self.requirements.len();
         let value = self.chain(binary, grid);
         // An evaluation that fails may be repeated in slices.
-        self.requirements.truncate(requirements);
+        self.requirements.truncate(outer_requirements);
         value
     }
 
     /// Left-associative chains (`a or b or c …`) use loops, to save stack.
     fn chain(&mut self, mut binary: &BinaryExpr, grid: Grid) -> Result<Value, Error> {
         let mut pending = Vec::new();
+        let mut held = 0;
         let mut left = loop {
-            let requirements = self.requirements.len();
+            let outer_requirements = self.requirements.len();
             let mut right = None;
-            if self.source.allows_skipping() && is_right_first(binary) {
+            if held < HELD_OPERANDS_MAX && self.source.allows_skipping() && is_right_first(binary) {
                 let matrix = self.eval_vector(&binary.rhs, grid)?;
                 if is_empty(&matrix) {
                     break Value::Vector(Vec::new());
                 }
-                self.narrow(binary, &matrix, &binary.lhs);
+                self.narrow(binary, &matrix, &binary.lhs)?;
                 right = Some(matrix);
+                held += 1;
             }
 
-            pending.push(Pending { binary, right, requirements });
+            pending.push(Pending { binary, right, outer_requirements });
             match &*binary.lhs {
                 Expr::Binary(inner) => binary = inner,
                 first => break self.eval(first, grid)?,
             }
         };
 
-        while let Some(Pending { binary, right, requirements }) = pending.pop() {
+        while let Some(Pending { binary, right, outer_requirements }) = pending.pop() {
             let right = match right {
                 Some(matrix) => Value::Vector(matrix),
                 None => self.right_operand(binary, &left, grid)?,
             };
-            self.requirements.truncate(requirements);
+            self.requirements.truncate(outer_requirements);
             left = self.operate(binary, left, right, grid)?;
         }
         Ok(left)
@@ -65,12 +70,13 @@ impl Evaluator<'_, '_> {
             && self.source.allows_skipping()
             && binary.op.id() != T_LOR
         {
+            // The result is empty whatever the right side is, so an empty vector can stand for a scalar too.
             if is_empty(left) {
                 return Ok(Value::Vector(Vec::new()));
             }
-            // Other operators must fail on duplicates, even on those that match nothing.
+            // A join checks its whole right side for duplicates.
             if binary.op.is_set_operator() {
-                self.narrow(binary, left, &binary.rhs);
+                self.narrow(binary, left, &binary.rhs)?;
             }
         }
         self.eval(&binary.rhs, grid)

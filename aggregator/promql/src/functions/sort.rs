@@ -25,6 +25,8 @@ impl Evaluator<'_, '_> {
             let place = self.query.spans().call(expr).to_owned();
             let text = "sort is ineffective for range queries since results are always ordered by labels";
             self.notes.warn(text, &place);
+        }
+        if !self.has_order() {
             return Ok(matrix);
         }
 

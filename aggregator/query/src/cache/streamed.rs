@@ -27,7 +27,7 @@ impl CachingSource<'_> {
         if read.samples == 0 || samples > WIDE_SAMPLES_MAX.min(read.width * SERIES_SAMPLES_MAX) as f64 {
             return false;
         }
-        if !read.prefers_stream {
+        if !read.has_streamed_written {
             return true;
         }
 
@@ -48,6 +48,6 @@ impl CachingSource<'_> {
         if has_written && before.is_some() {
             read.editions = self.editions(&Selector::from(selection.clone()));
         }
-        self.held.put(key, Read { samples, width, prefers_stream: has_written, ..read });
+        self.held.put(key, Read { samples, width, has_streamed_written: has_written, ..read });
     }
 }

@@ -13,7 +13,7 @@ impl<'a> ResolutionSource<'a> {
         ResolutionSource { subqueries, ..self }
     }
 
-    /// Whether all that was read so far were local raw samples, with none missing.
+    /// Whether all that was read so far were raw samples, with none missing.
     pub(crate) fn is_cacheable(&self) -> bool {
         !self.fallbacks.borrow().contains(&Fallback::LoadingRetention)
             && self.annotations.borrow().is_empty()
@@ -37,7 +37,7 @@ impl<'a> ResolutionSource<'a> {
             let answer = inner.evaluate(&source, grid, budget);
             let is_cacheable = source.is_cacheable() && answer.as_ref().is_ok_and(has_distinct_labels);
 
-            // A part that fails or cannot be cached is followed by the whole grid.
+            // After a part that cannot be cached, the whole grid is computed. Only its annotations count.
             if is_cacheable || grid == inner.grid() {
                 self.continue_from(source);
             }

@@ -20,7 +20,10 @@ const SUMMARIES: [&str; 10] = [
     "time() - node_boot_time_seconds{$host}",
 ];
 
-/// Alert expressions over all hosts. As in a healthy fleet, some match nothing.
+/// The rules that match nothing, as most do in a real fleet.
+pub const SILENT_RULES: [&str; 3] = ["down", "oom_kills", "clock_unsynced"];
+
+/// Alert expressions over all hosts.
 #[rustfmt::skip]
 pub const RULES: [(&str, &str); 14] = [
     ("down", "up == 0"),

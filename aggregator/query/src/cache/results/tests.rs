@@ -22,7 +22,7 @@ use std::path::Path;
 
 const MINUTE_MS: i64 = 60_000;
 const STEP_MS: i64 = 5 * MINUTE_MS;
-const QUERIES: [&str; 17] = [
+const QUERIES: [&str; 19] = [
     "x",
     "sum by (zone) (rate(x[20m]))",
     "rate(x{a='3'}[20m])",
@@ -40,9 +40,12 @@ const QUERIES: [&str; 17] = [
     "count_over_time((x > 50 or vector(0))[20m:2m])",
     "max_over_time(min_over_time(sum(rate(x[20m]))[15m:5m])[30m:10m])",
     "last_over_time((x > 60 or -x)[3m:3m])",
+    "count_over_time(sort_desc(x > 30)[1h:5m])",
+    "count_over_time(topk(1, count_values('v', x))[1h:5m])",
 ];
 /// Queries in which one operand makes a part of the other irrelevant.
-const SKIPPING: [&str; 12] = [
+const SKIPPING: [&str; 13] = [
+    "x{a='1'} and on (b) (x{a='1'} * on (b) (label_replace(x{a!='3'}, 'c', '1', '', '') unless on (b) x{b='0'}))",
     "x > 80 and deriv(x[20m]) < 0",
     "predict_linear(x[20m], 60) > 40 and x > 80 and on (b) x < 50",
     "x > 70 unless on (b) sum by (b) (x) > 150",
@@ -239,6 +242,14 @@ fn matches_a_renamed_label_that_clashes_with_a_stored_one() {
     let [alone, matched] =
         ["y", "y and y"].map(|text| rows(&answer(None, &store, &members(0), text, grid).0.data));
     assert_eq!((matched.len(), matched), (1, alone));
+}
+
+#[test]
+fn sorting_in_a_subquery_keeps_a_series_that_begins_later() {
+    let store = filled(Arc::default());
+    let text = "count_over_time(sort(x)[2h:5m])";
+    let (answer, _) = answer(None, &store, &members(0), text, Grid::instant(259 * STEP_MS));
+    assert!(matches!(&*rows(&answer.data), [only] if only.ends_with("} 10")), "{answer:?}");
 }
 
 #[test]
