@@ -63,7 +63,7 @@ impl Program {
             .stderr(out)
             .process_group(0)
             .spawn()
-            .with_context(|| format!("failed to start `{}`", program.display()))?;
+            .map_err(|error| start_failure(program, error))?;
         let pid = child.id().context("program has no process ID")?;
         let stdin = child.stdin.take();
         Ok(Program { name: name.to_owned(), pid, child, _stdin: stdin, log: log.to_owned() })
@@ -202,6 +202,15 @@ impl Programs {
     }
 }
 
+fn start_failure(program: &Path, error: std::io::Error) -> anyhow::Error {
+    let is_searched = program.components().count() == 1;
+    let program = program.display();
+    if is_searched && error.kind() == std::io::ErrorKind::NotFound {
+        return anyhow::anyhow!("`{program}` is not on the PATH: install its package or tarball too");
+    }
+    anyhow::Error::new(error).context(format!("failed to start `{program}`"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -283,5 +292,8 @@ mod tests {
             format!("{error:#}"),
             "failed to start `/no/such`: No such file or directory (os error 2)"
         );
+
+        let error = Program::start("a", Path::new("no-such"), &[], &dir.path().join("log")).unwrap_err();
+        assert_eq!(error.to_string(), "`no-such` is not on the PATH: install its package or tarball too");
     }
 }
