@@ -48,7 +48,7 @@ pub(crate) struct Sizes {
 }
 
 impl Sizes {
-    pub(crate) const DEFAULT: Sizes = Sizes { head_bytes: 32 << 20, chunk_bytes: 256 << 10 };
+    pub(crate) const DEFAULT: Sizes = Sizes { head_bytes: 32 << 20, chunk_bytes: 512 << 10 };
 
     /// The default, with a smaller head on a small host.
     pub(crate) fn scaled() -> Sizes {
