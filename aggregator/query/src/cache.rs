@@ -69,8 +69,8 @@ struct Read {
     width: usize,
     /// Sorted by labels; `None` if the samples are not cached.
     series: Option<Vec<SharedSeries>>,
-    /// It was streamed, and has series that are not a node's.
-    has_streamed_written: bool,
+    /// How often it was streamed with series that are not a node's.
+    written_streams: usize,
 }
 
 /// A query source that puts the cache in front of the store.
@@ -258,7 +258,7 @@ impl Read {
             samples: 0,
             width: 0,
             series: None,
-            has_streamed_written: false,
+            written_streams: 0,
         }
     }
 

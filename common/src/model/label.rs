@@ -67,6 +67,12 @@ impl Labels {
         Ok(Labels(pairs.into()))
     }
 
+    /// Puts the pairs of another set together again, in their order. It checks nothing.
+    #[doc(hidden)]
+    pub fn reassemble(pairs: impl Iterator<Item = (Arc<str>, Arc<str>)>) -> Labels {
+        Labels(pairs.collect())
+    }
+
     /// As [`Labels::new`], but only for names that need no quotes and do not start with `__`.
     pub fn legacy<N, V>(pairs: impl IntoIterator<Item = (N, V)>) -> Result<Labels, LabelError>
     where

@@ -1,7 +1,7 @@
 //! Decides whether a selection that was streamed goes through the sample cache the next time.
 //!
-//! Series that are not a node's stream faster than they load. They go through the cache only once two requests have
-//! shown that it would keep them.
+//! Series that are not a node's stream faster than they load. They go through the cache only once repeated requests
+//! have shown that it would keep them.
 
 use super::{CachingSource, Read, WIDE_SAMPLES_MAX, is_worth_keeping};
 use crate::selector::Selector;
@@ -9,6 +9,9 @@ use quorate_promql::{Need, Selection};
 
 /// Longer series are decoded about as fast as they are copied from the cache.
 const SERIES_SAMPLES_MAX: usize = 1_000;
+
+/// Filling the cache with whole hours costs about as much as this many streams.
+const WRITTEN_STREAMS_MIN: usize = 6;
 
 /// What a stream has read.
 pub(crate) struct StreamSize {
@@ -27,8 +30,11 @@ impl CachingSource<'_> {
         if read.samples == 0 || samples > WIDE_SAMPLES_MAX.min(read.width * SERIES_SAMPLES_MAX) as f64 {
             return false;
         }
-        if !read.has_streamed_written {
+        if read.written_streams == 0 {
             return true;
+        }
+        if read.written_streams < WRITTEN_STREAMS_MIN {
+            return false;
         }
 
         let editions = self.editions(&Selector::from(selection.clone()));
@@ -45,9 +51,12 @@ impl CachingSource<'_> {
 
         let StreamSize { width, samples, has_written } = size;
         let mut read = Read::new(self.members.clone(), (need.from_ms(), need.to_ms()));
-        if has_written && before.is_some() {
+        if has_written {
+            read.written_streams = before.map_or(0, |before| before.written_streams).saturating_add(1);
+        }
+        if read.written_streams >= WRITTEN_STREAMS_MIN {
             read.editions = self.editions(&Selector::from(selection.clone()));
         }
-        self.held.put(key, Read { samples, width, has_streamed_written: has_written, ..read });
+        self.held.put(key, Read { samples, width, ..read });
     }
 }

@@ -276,7 +276,7 @@ impl RowDecoder<'_> {
             }
         }
 
-        let labels = Labels::new(self.labels.iter().map(|(_, label)| label.clone())).ok()?;
+        let labels = Labels::reassemble(self.labels.iter().map(|(_, label)| label.clone()));
         Some(SeriesSpec { metric: self.metric.as_ref()?.1.clone(), labels })
     }
 }
