@@ -275,7 +275,7 @@ impl Source for ResolutionSource<'_> {
         budget: &mut Budget<'_>,
     ) -> Result<Option<Vec<ReducedSeries>>, Error> {
         // The latest values of nodes are in memory.
-        if is_latest(need) && (budget.is_in_memory() || !self.stored().has_only_written(selection, need)) {
+        if is_latest(need) && (budget.is_in_memory() || self.stored().has_of_nodes(selection, need)) {
             return Ok(None);
         }
 

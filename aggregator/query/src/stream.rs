@@ -48,16 +48,12 @@ impl TsdbSource<'_> {
         writers.into_iter().any(|id| selector.has_any_within(self.store, Owner::Writer(id), scope(need)))
     }
 
-    /// Whether such a writer may have a matching series, and no node does.
-    pub(crate) fn has_only_written(&self, selection: &Selection, need: &Need<'_>) -> bool {
-        if !self.has_written(selection, need) {
-            return false;
-        }
-
-        let selector = Selector::from(selection.clone()).within(scope_of((need.from_ms(), need.to_ms())));
-        let mut has_nodes = false;
-        selector.each(self.store, self.members_for(&selector), |_, own| has_nodes |= !own.is_empty());
-        !has_nodes
+    /// Whether some node may have a matching series in the windows.
+    pub(crate) fn has_of_nodes(&self, selection: &Selection, need: &Need<'_>) -> bool {
+        let selector = Selector::from(selection.clone());
+        let scope = scope_of((need.from_ms(), need.to_ms()));
+        let mut nodes = self.members_for(&selector).iter().map(Owner::Node);
+        nodes.any(|node| selector.may_match(node) && selector.has_any_within(self.store, node, scope))
     }
 
     /// Plans to read the windows of all matching series; `None` if the store cannot. The planning stops above
