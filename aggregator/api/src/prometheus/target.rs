@@ -51,7 +51,11 @@ pub(crate) async fn list(
     api.answer(Weight::Light, &parameters, move |_| {
         let is_pool = |name: &str| pool.as_deref().is_none_or(|pool| pool == name);
         let snapshot = own.snapshots.borrow().clone();
-        let active = if shows_active { active(&own, TARGETS_MAX, |target| is_pool(&target.job)) } else { Active::default() };
+        let active = if shows_active {
+            active(&own, TARGETS_MAX, |target| is_pool(&target.job))
+        } else {
+            Active::default()
+        };
         let mut left_out = active.left_out;
         let active: Vec<Value> = active.targets.into_iter().map(to_json).collect();
 
@@ -73,13 +77,15 @@ pub(crate) async fn list(
         let data = json!({"activeTargets": active, "droppedTargets": dropped, "droppedTargetCounts": counts});
         let mut response = Success::of(data);
         if left_out > 0 {
-            response.warnings.push(format!(
-                "{left_out} targets are left out, because a list ends at {TARGETS_MAX}; narrow it with `scrapePool`"
-            ));
+            response.warnings.push(left_out_warning(left_out));
         }
         Ok(response)
     })
     .await
+}
+
+fn left_out_warning(count: usize) -> String {
+    format!("{count} targets are left out, because a list ends at {TARGETS_MAX}; narrow it with `scrapePool`")
 }
 
 /// `GET /api/v1/scrape_pools`. Scrapers report a job only through its targets, whether active, dropped or invalid.
