@@ -75,6 +75,10 @@ export const test = base.extend<Fixtures, { cluster: Cluster; config: string; ag
       await page.goto(url + route);
       return page;
     });
+
+    // Pages poll, so a test's route handler may still be reading a response that closing would dispose.
+    const pages = contexts.flatMap((context) => context.pages());
+    await Promise.all(pages.map((page) => page.unrouteAll({ behavior: "ignoreErrors" })));
     await Promise.all(contexts.map((context) => context.close()));
     expect(problems).toEqual([]);
   },
