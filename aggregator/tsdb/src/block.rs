@@ -4,6 +4,7 @@ pub(crate) mod boundaries;
 pub(crate) mod chunk;
 pub(crate) mod chunk_index;
 pub(crate) mod chunk_reader;
+pub(crate) mod chunk_table;
 pub(crate) mod chunk_writer;
 pub(crate) mod file_cache;
 pub(crate) mod format_marker;

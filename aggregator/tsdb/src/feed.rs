@@ -295,9 +295,10 @@ impl Feed {
         let Ok(index) = blocks.entries(block) else { return };
         let mut count = 0;
         for (owner, ranges) in pending.iter() {
-            for entry in index.of(owner) {
+            for chunk in index.of(owner) {
+                let entry = &chunk.entry;
                 let rows = crate::read::plan::share(entry.rows, (entry.first, entry.last), ranges.as_slice());
-                count += rows * entry.series.len() as u64;
+                count += rows * chunk.series().count() as u64;
             }
         }
 

@@ -15,7 +15,9 @@ use quorate_common::cell::varint::{put, zigzag};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
 use std::collections::HashSet;
-use std::ops::Range;
+
+/// How [`put_id`] writes an ID that follows the previous one.
+const STEP_OF_ONE: u8 = 2;
 
 /// The files of one seal. The WAL files count as covered once all the blocks exist.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,119 +56,11 @@ pub struct Entry {
     pub series: Vec<SeriesId>,
 }
 
-/// A block's index entries, sorted by node for lookup.
-#[derive(Debug, Default)]
-pub struct Chunks {
-    entries: Vec<Entry>,
-    /// Series ID ranges, to skip entries quickly: a writer may have thousands of chunks in a block.
-    bounds: Vec<Bounds>,
-    /// Per-node summaries, which rule out most blocks without touching `entries` or `bounds`.
-    extents: Vec<Extent>,
-    /// Whether it was rebuilt from a corrupt block, so that chunks of any node may be missing.
-    pub(super) is_partial: bool,
-}
-
-/// Summary of one node's chunks.
-#[derive(Debug)]
-struct Extent {
-    node: NodeId,
-    place: Range<usize>,
-    series: (SeriesId, SeriesId),
-    times: (WallTime, WallTime),
-}
-
-/// The range of series IDs in a chunk.
-#[derive(Clone, Copy, Debug)]
-struct Bounds {
-    least: SeriesId,
-    greatest: SeriesId,
-    /// The greatest ID in this chunk and the node's earlier chunks.
-    reach: SeriesId,
-}
-
 impl Entry {
     /// Whether it overlaps a time range.
     pub fn touches(&self, from: WallTime, to: WallTime) -> bool {
         self.first <= to && self.last >= from
     }
-}
-
-impl Chunks {
-    /// Builds the lookup structure from entries in any order.
-    pub fn new(mut entries: Vec<Entry>) -> Chunks {
-        let least = |entry: &Entry| entry.series.iter().min().copied().unwrap_or_default();
-        entries.sort_by_cached_key(|entry| (entry.node, least(entry)));
-
-        let mut bounds = Vec::with_capacity(entries.len());
-        let mut extents = Vec::new();
-        for own in entries.chunk_by(|one, next| one.node == next.node) {
-            let Some(head) = own.first() else { continue };
-            let begin = bounds.len();
-            let mut reach = least(head);
-            let mut times = (head.first, head.last);
-            for entry in own {
-                let greatest = entry.series.iter().max().copied().unwrap_or_default();
-                reach = reach.max(greatest);
-                times = (times.0.min(entry.first), times.1.max(entry.last));
-                bounds.push(Bounds { least: least(entry), greatest, reach });
-            }
-
-            extents.push(Extent {
-                node: head.node,
-                place: begin..bounds.len(),
-                series: (least(head), reach),
-                times,
-            });
-        }
-
-        Chunks { entries, bounds, extents, is_partial: false }
-    }
-
-    /// Memory usage in bytes.
-    pub fn bytes(&self) -> usize {
-        let series: usize = self.entries.iter().map(|entry| entry.series.capacity()).sum();
-        let lists = size_of_val(&*self.entries) + size_of_val(&*self.bounds) + size_of_val(&*self.extents);
-        size_of::<Chunks>() + lists + series * size_of::<SeriesId>()
-    }
-
-    /// The entries of a node.
-    pub fn of(&self, node: NodeId) -> &[Entry] {
-        self.extent(node).and_then(|extent| self.entries.get(extent.place.clone())).unwrap_or_default()
-    }
-
-    /// The entries of a node that overlap a time range and contain any of the sorted `wanted` series.
-    pub fn with<'a>(
-        &'a self,
-        node: NodeId,
-        wanted: &'a [SeriesId],
-        (from, to): (WallTime, WallTime),
-    ) -> impl Iterator<Item = &'a Entry> {
-        let is_near = |own: &&Extent| own.times.0 <= to && own.times.1 >= from && has_any(wanted, own.series);
-        let place = self.extent(node).filter(is_near).map_or(0..0, |extent| extent.place.clone());
-        let bounds = self.bounds.get(place.clone()).unwrap_or_default();
-        let [first, last] = [wanted.first(), wanted.last()].map(|id| id.copied().unwrap_or_default());
-
-        // Earlier chunks end before the first wanted ID; later ones start after the last.
-        let begin = bounds.partition_point(|own| own.reach < first);
-        let near = bounds.iter().zip(place).skip(begin).take_while(move |(own, _)| own.least <= last);
-        near.filter_map(move |(own, at)| {
-            let later = &wanted[wanted.partition_point(|id| *id < own.least)..];
-            let next = later.first().filter(|id| **id <= own.greatest)?;
-            let entry = self.entries.get(at).filter(|entry| entry.touches(from, to))?;
-            let series = &entry.series;
-            (series.contains(next) || series.iter().any(|id| later.binary_search(id).is_ok()))
-                .then_some(entry)
-        })
-    }
-
-    fn extent(&self, node: NodeId) -> Option<&Extent> {
-        self.extents.get(self.extents.binary_search_by_key(&node, |extent| extent.node).ok()?)
-    }
-}
-
-/// Whether any of the sorted IDs is in an inclusive range.
-fn has_any(ids: &[SeriesId], (least, greatest): (SeriesId, SeriesId)) -> bool {
-    ids.get(ids.partition_point(|id| *id < least)).is_some_and(|id| *id <= greatest)
 }
 
 /// Serializes an index.
@@ -194,28 +88,87 @@ pub(crate) fn write_index(cover: &Cover, entries: &[Entry]) -> Vec<u8> {
 /// # Errors
 /// [`RecordError`].
 pub(crate) fn read_index(payload: &[u8]) -> Result<(Cover, Vec<Entry>), RecordError> {
+    let mut entries = Vec::new();
+    let cover = read_index_into(payload, &mut entries)?;
+    Ok((cover, entries))
+}
+
+/// Receives the entries of an index as they are parsed.
+pub(crate) trait EntrySink {
+    /// Prepares for this many entries.
+    fn reserve(&mut self, count: usize);
+
+    /// Adds an entry whose rows are not known yet.
+    fn push(&mut self, entry: &Entry);
+
+    /// Sets the rows of the entry that was added at this position.
+    fn set_rows(&mut self, position: usize, rows: u64);
+}
+
+impl EntrySink for Vec<Entry> {
+    fn reserve(&mut self, count: usize) {
+        self.reserve_exact(count);
+    }
+
+    fn push(&mut self, entry: &Entry) {
+        Vec::push(self, entry.clone());
+    }
+
+    fn set_rows(&mut self, position: usize, rows: u64) {
+        self[position].rows = rows;
+    }
+}
+
+/// Like [`read_index`], into an empty sink.
+pub(crate) fn read_index_into(payload: &[u8], sink: &mut impl EntrySink) -> Result<Cover, RecordError> {
     let mut reader = Reader(payload);
     let cover = take_cover(&mut reader)?;
     let count = reader.count()?;
-    let mut entries = Vec::with_capacity(count);
+    sink.reserve(count);
+
+    let mut series = Vec::new();
     for _ in 0..count {
         let node = reader.node()?;
         let at = reader.number()?;
         let bytes = reader.number()?;
         let first = reader.time()?;
         let last = reader.time()?;
-        let length = reader.count()?;
-        let mut before = 0;
-        let mut series = Vec::with_capacity(length);
-        (0..length).try_for_each(|_| take_id(&mut reader, &mut before).map(|id| series.push(id)))?;
-        entries.push(Entry { node, at, bytes, first, last, rows: 0, series });
+        take_ids(&mut reader, &mut series)?;
+
+        let entry = Entry { node, at, bytes, first, last, rows: 0, series };
+        sink.push(&entry);
+        series = entry.series;
     }
 
     if !reader.0.is_empty() {
-        entries.iter_mut().try_for_each(|entry| reader.number().map(|rows| entry.rows = rows))?;
+        for position in 0..count {
+            sink.set_rows(position, reader.number()?);
+        }
     }
 
-    if reader.0.is_empty() { Ok((cover, entries)) } else { Err(RecordError::Long) }
+    if reader.0.is_empty() { Ok(cover) } else { Err(RecordError::Long) }
+}
+
+/// Replaces `series` with the IDs of an entry.
+fn take_ids(reader: &mut Reader<'_>, series: &mut Vec<SeriesId>) -> Result<(), RecordError> {
+    let count = reader.count()?;
+    series.clear();
+
+    let mut before = 0;
+    while series.len() < count {
+        let id = take_id(reader, &mut before)?;
+
+        // Series that began together have consecutive IDs.
+        let steps = reader.0.iter().take(count - series.len() - 1).take_while(|byte| **byte == STEP_OF_ONE);
+        let steps = steps.count();
+        let last = u32::try_from(id.0 as usize + steps).map_err(|_| RecordError::Range("a series"))?;
+        series.extend((id.0..last).map(SeriesId));
+        series.push(SeriesId(last));
+
+        reader.0 = &reader.0[steps..];
+        before = last.into();
+    }
+    Ok(())
 }
 
 /// Serializes a cover.
@@ -253,9 +206,9 @@ mod tests {
 
     #[test]
     fn index_round_trips_and_corruption_never_panics() {
-        let series = vec![SeriesId(9), SeriesId(0), SeriesId(u32::MAX)];
+        let series = [9, 10, 11, 0, 1, u32::MAX - 1, u32::MAX].map(SeriesId).to_vec();
         let (first, last) = (WallTime(1), WallTime(i64::MAX));
-        let entry = Entry { node: NodeId(-5), at: 7, bytes: u64::MAX, first, last, rows: 3, series };
+        let entry = Entry { node: NodeId(-5), at: 7, bytes: u64::MAX, first, last, rows: 2, series };
         let cover = Cover { logs: vec!["log-1".to_owned()], files: vec!["a".to_owned(), "b".to_owned()] };
         let reported = (cover, vec![entry.clone(), entry]);
         let bytes = write_index(&reported.0, &reported.1);
@@ -276,41 +229,6 @@ mod tests {
             refused += usize::from(read_index(&damaged).is_err());
         }
         assert!(refused > 500, "{refused}");
-    }
-
-    #[test]
-    fn finds_chunks_by_series_and_time() {
-        let entry = |node: i64, at: u64, series: &[u32]| {
-            let series = series.iter().copied().map(SeriesId).collect();
-            let time = WallTime(at.cast_signed());
-            Entry { node: NodeId(node), at, bytes: 0, first: time, last: time, rows: 1, series }
-        };
-        let all =
-            [(1, vec![9]), (2, vec![5, 6]), (2, vec![1, 90]), (2, vec![20, 3]), (2, vec![7]), (3, vec![6])];
-        let entries = all.iter().zip(0..).map(|((node, series), at)| entry(*node, at, series));
-        let chunks = Chunks::new(entries.collect());
-        let found = |wanted: &[u32], from, to| {
-            let wanted: Vec<SeriesId> = wanted.iter().copied().map(SeriesId).collect();
-            let with = chunks.with(NodeId(2), &wanted, (WallTime(from), WallTime(to)));
-            let mut found: Vec<u64> = with.map(|entry| entry.at).collect();
-            found.sort_unstable();
-            found
-        };
-        for (wanted, expect) in [
-            (&[6][..], &[1][..]),
-            (&[90], &[2]),
-            (&[3, 7], &[3, 4]),
-            (&[0], &[]),
-            (&[91], &[]),
-            (&[], &[]),
-            (&[1, 5, 6, 7, 20], &[1, 2, 3, 4]),
-        ] {
-            assert_eq!(found(wanted, 0, 9), expect, "{wanted:?}");
-        }
-        for (from, to, expect) in [(0, 0, &[][..]), (0, 1, &[1]), (2, 3, &[2, 3]), (4, 9, &[4]), (5, 9, &[])]
-        {
-            assert_eq!(found(&[1, 5, 7, 20], from, to), expect, "{from} to {to}");
-        }
     }
 
     #[test]

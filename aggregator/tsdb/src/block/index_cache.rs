@@ -3,7 +3,7 @@
 //! A one-hour query touches dozens of blocks, and the next query mostly the same ones. Sealing and rollup building
 //! bypass the cache, since they use an index only once.
 
-use crate::block::chunk_index::Chunks;
+use crate::block::chunk_table::Chunks;
 use crate::block::meta::{BlockMeta, Key};
 use hashlink::LinkedHashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -90,9 +90,9 @@ mod tests {
     }
 
     fn entries(series: u32) -> Arc<Chunks> {
-        let series = (0..series).map(SeriesId).collect();
+        let series = (0..series).rev().map(SeriesId).collect();
         let (first, last) = (WallTime(0), WallTime(0));
-        Arc::new(Chunks::new(vec![Entry { node: NodeId(1), at: 0, bytes: 0, first, last, rows: 1, series }]))
+        Arc::new(Chunks::new(&[Entry { node: NodeId(1), at: 0, bytes: 0, first, last, rows: 1, series }]))
     }
 
     #[test]
@@ -108,7 +108,7 @@ mod tests {
         cache.put(&volume(9), entries(100_000));
         assert_eq!(here(&cache).len(), 3, "what is too large changes nothing");
         cache.put(&volume(3), entries(50));
-        assert_eq!(cache.get(&volume(3)).unwrap().of(NodeId(1))[0].series.len(), 50);
+        assert_eq!(cache.get(&volume(3)).unwrap().of(NodeId(1)).next().unwrap().series().count(), 50);
         (0..4).for_each(|order| cache.forget(&volume(order)));
         assert_eq!((here(&cache), cache.kept().bytes), (vec![], 0));
     }

@@ -15,6 +15,7 @@ use crate::block::boundaries::BoundaryState;
 use crate::block::chunk::{Chunk, ChunkError};
 use crate::block::chunk_index::Entry;
 use crate::block::chunk_reader::ChunkReader;
+use crate::block::chunk_table::FoundChunk;
 use crate::block::file_cache::Recent;
 use crate::block::index_cache::{CACHE_BYTES_MAX, Cache};
 use crate::block::meta::{BlockMeta, Contents};
@@ -170,9 +171,8 @@ impl BlockStore {
     ) {
         for volume in self.of(from, to, is_wanted) {
             let Ok(entries) = self.entries(&volume) else { continue };
-            let touching = entries.of(node).iter().filter(|entry| entry.touches(from, to));
-            for id in touching.flat_map(|entry| &entry.series) {
-                visit(*id);
+            for chunk in entries.touching(node, (from, to)) {
+                chunk.series().for_each(&mut visit);
             }
         }
     }
@@ -202,12 +202,11 @@ impl BlockStore {
         samples: &mut [Vec<Sample>],
     ) -> Option<()> {
         for volume in self.of(from, to, Contents::is_raw) {
-            for entry in
-                self.cache.get(&volume).filter(|it| !it.is_partial)?.with(node, wanted.ids(), (from, to))
-            {
+            let index = self.cache.get(&volume).filter(|it| !it.is_partial)?;
+            for FoundChunk { entry, .. } in index.with(node, wanted.ids(), (from, to)) {
                 let bytes = usize::try_from(entry.bytes.min(volume.bytes)).ok()?;
                 let content = self.recent.get(&volume)?.read_cached(entry.at, bytes)?;
-                chunk_in(content, &volume, entry)?.samples(wanted, (from, to), samples).ok()?;
+                chunk_in(content, &volume, &entry)?.samples(wanted, (from, to), samples).ok()?;
             }
         }
         Some(())
@@ -255,10 +254,10 @@ impl BlockStore {
         mut read: impl FnMut(Chunk) -> Result<(), ChunkError>,
     ) {
         let Ok(entries) = self.entries(volume) else { return };
-        for entry in entries.with(node, wanted.ids(), (from, to)) {
-            match self.chunk(volume, entry).map(|chunk| chunk.map(&mut read)) {
+        for FoundChunk { entry, .. } in entries.with(node, wanted.ids(), (from, to)) {
+            match self.chunk(volume, &entry).map(|chunk| chunk.map(&mut read)) {
                 Ok(Some(Ok(()))) => {}
-                Ok(_) => self.skip_corrupt(volume, entry),
+                Ok(_) => self.skip_corrupt(volume, &entry),
                 Err(error) => self.report_unread(volume, &error),
             }
         }

@@ -191,13 +191,14 @@ fn locate(blocks: &BlockStore, owners: &mut [OwnerPlan], ranges: &[Range], max: 
 
         let Ok(index) = blocks.entries(&block) else { continue };
         for OwnerPlan { node, wanted, series, chunks, .. } in &mut *owners {
-            for entry in index.with(*node, wanted.ids(), (*from, *to)) {
+            for chunk in index.with(*node, wanted.ids(), (*from, *to)) {
+                let entry = &chunk.entry;
                 let rows = share(entry.rows, (entry.first, entry.last), ranges);
                 if rows == 0 {
                     continue;
                 }
 
-                for (column, at) in wanted.among(&entry.series) {
+                for (column, at) in wanted.among(chunk.series()) {
                     let (Ok(column), Some(own)) = (u8::try_from(column), series.get_mut(at)) else {
                         continue;
                     };
@@ -206,7 +207,7 @@ fn locate(blocks: &BlockStore, owners: &mut [OwnerPlan], ranges: &[Range], max: 
                     samples += rows;
                 }
 
-                chunks.push((block.clone(), Entry { series: Vec::new(), ..*entry }));
+                chunks.push((block.clone(), chunk.entry));
             }
         }
     }

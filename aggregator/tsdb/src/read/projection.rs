@@ -26,14 +26,17 @@ impl Projection {
     }
 
     /// The index and the output position of each selected series among some. Ascending IDs need hardly any search.
-    pub(crate) fn among(&self, series: &[SeriesId]) -> impl Iterator<Item = (usize, usize)> {
+    pub(crate) fn among(
+        &self,
+        series: impl Iterator<Item = SeriesId>,
+    ) -> impl Iterator<Item = (usize, usize)> {
         let ids = self.ids.as_slice();
         let mut at = 0;
-        series.iter().enumerate().filter_map(move |(index, id)| {
-            if at > 0 && ids[at - 1] >= *id || ids.get(at).is_some_and(|next| next < id) {
-                at = ids.partition_point(|other| other < id);
+        series.enumerate().filter_map(move |(index, id)| {
+            if at > 0 && ids[at - 1] >= id || ids.get(at).is_some_and(|next| *next < id) {
+                at = ids.partition_point(|other| *other < id);
             }
-            ids.get(at).filter(|next| *next == id)?;
+            ids.get(at).filter(|next| **next == id)?;
             at += 1;
             Some((index, self.lists[at - 1]))
         })
@@ -59,6 +62,6 @@ mod tests {
         assert_eq!(wanted.ids(), [2, 5, 9].map(SeriesId));
         assert_eq!([2, 3, 9].map(|id| wanted.list(SeriesId(id))), [Some(1), None, Some(0)]);
         let series = [1, 2, 3, 9, 10, 5, 5].map(SeriesId);
-        assert_eq!(Vec::from_iter(wanted.among(&series)), [(1, 1), (3, 0), (5, 2), (6, 2)]);
+        assert_eq!(Vec::from_iter(wanted.among(series.into_iter())), [(1, 1), (3, 0), (5, 2), (6, 2)]);
     }
 }

@@ -350,7 +350,7 @@ impl Engine {
                 }
                 Fresh::Late(volume) => {
                     let Ok(entries) = self.blocks.entries(&volume) else { continue };
-                    stretches.extend(entries.of(node).iter().map(|entry| (entry.first, entry.last)));
+                    stretches.extend(entries.of(node).map(|chunk| (chunk.entry.first, chunk.entry.last)));
                 }
             }
         }

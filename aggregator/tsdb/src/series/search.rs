@@ -72,6 +72,16 @@ impl IdSet {
         }
     }
 
+    fn insert_run(&mut self, mut ids: std::ops::Range<u32>) {
+        while !ids.is_empty() {
+            let Some(word) = self.0.get_mut(ids.start as usize / 64) else { return };
+            let shift = ids.start % 64;
+            let count = (ids.end - ids.start).min(64 - shift);
+            *word |= u64::MAX >> (64 - count) << shift;
+            ids.start += count;
+        }
+    }
+
     /// Whether it shares an ID with some words of another bitmap.
     fn intersects(&self, words: &[(u32, u64)]) -> bool {
         words.iter().any(|(at, bits)| self.0.get(*at as usize).is_none_or(|word| word & bits != 0))
@@ -212,12 +222,34 @@ impl Db {
         let Some(engine) = &self.engine else { return Some(Needed { live: needed, marked }) };
         for block in engine.blocks.of(from, to, Contents::is_raw) {
             let entries = engine.blocks.entries(&block).ok()?;
-            let touching = entries.of(node).iter().filter(|entry| entry.touches(from, to));
-            for id in touching.flat_map(|entry| &entry.series) {
-                needed.insert(*id);
+            for chunk in entries.touching(node, (from, to)) {
+                needed.insert_run(chunk.run);
+                for id in chunk.list {
+                    needed.insert(*id);
+                }
             }
         }
 
         Some(Needed { live: needed, marked })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_sets_the_bits_of_its_ids() {
+        let ends = [0, 1, 63, 64, 65, 127, 128, 191, 192, 300];
+        for ids in ends.into_iter().flat_map(|start| ends.map(|end| start..end)) {
+            let mut run = IdSet::below(SeriesId(150));
+            run.insert_run(ids.clone());
+
+            let mut single = IdSet::below(SeriesId(150));
+            for id in ids.clone() {
+                single.insert(SeriesId(id));
+            }
+            assert_eq!(run.0, single.0, "{ids:?}");
+        }
     }
 }
