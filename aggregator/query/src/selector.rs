@@ -7,7 +7,7 @@
 
 mod labels;
 
-pub(crate) use labels::{EXPORTED, is_target, stored_labels};
+pub(crate) use labels::{is_target, stored_labels};
 pub use labels::{labels_of, seen, value_of};
 
 use crate::host_job::{self, COLLECTED_BY};
@@ -625,6 +625,33 @@ mod tests {
             ("zone", "rack-a"),
         ];
         assert_eq!(labels, expect.map(|(name, value)| (Cow::Borrowed(name), value)));
+    }
+
+    #[test]
+    fn a_replaced_label_moves_to_the_first_free_name() {
+        let (member, series) = (member(), spec(&[("node", "a"), ("exported_node", "b")]));
+        let selector =
+            Selector::parse(r#"{node="n1",exported_node="b",exported_exported_node="a"}"#).unwrap();
+        assert!(selector.matches_series(&member, &series));
+    }
+
+    #[test]
+    fn results_lose_no_label_and_agree_with_matchers() {
+        let names = ["node", "exported_node", "exported_exported_node", "job", "exported_job", "instance"];
+        let member = member();
+        for set in 0..1 << names.len() {
+            let stored = names.iter().enumerate().filter(|(bit, _)| set >> bit & 1 == 1);
+            let stored: Vec<_> = stored.map(|(_, name)| (*name, *name)).collect();
+            let series = spec(&stored);
+            let shown = labels_of(&member, &series);
+            assert!(shown[1..].is_sorted_by(|one, next| one.0 < next.0), "{shown:?}");
+            assert!(stored.iter().all(|(_, value)| shown.iter().any(|label| label.1 == *value)), "{shown:?}");
+
+            for name in names.iter().flat_map(|name| [(*name).to_owned(), format!("exported_{name}")]) {
+                let value = shown.iter().find(|label| label.0 == name).map_or("", |label| label.1);
+                assert_eq!(value_of((&member).into(), &series, &name), value, "{name} of {stored:?}");
+            }
+        }
     }
 
     #[test]

@@ -8,10 +8,9 @@
 mod fold;
 
 use crate::parallel;
-use crate::selector::{Owner, Selector, seen};
+use crate::selector::{Owner, Selector, seen, value_of};
 use crate::tsdb_source::{Found, TsdbSource, begin_of, end_of, merged, scope_of};
 use quorate_common::model::node::NodeId;
-use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
 use quorate_promql::cell::ABSENT;
 use quorate_promql::{Budget, Error, Grid, LabelSet, Narrowing, Need, ReducedSeries, Reduction, Selection};
@@ -74,7 +73,7 @@ impl TsdbSource<'_> {
 
         let mut wanted = Vec::<(NodeId, Vec<SeriesId>)>::new();
         let mut add = |owner, mut series: Vec<Found>| {
-            series.retain(|(_, spec)| narrowing.needs(|name| shown_value(owner, spec, name)));
+            series.retain(|(_, spec)| narrowing.needs(|name| value_of(owner, spec, name)));
             wanted.push((Owner::id(owner), series.iter().map(|(id, _)| *id).collect()));
             found.extend(series.into_iter().map(|one| (owner, one)));
         };
@@ -276,11 +275,6 @@ impl Task<'_> {
         );
         done.map(|()| samples)
     }
-}
-
-/// The value that a label has in results. If a renamed label clashes with a stored one, matchers see the other.
-fn shown_value<'a>(owner: Owner<'a>, spec: &'a SeriesSpec, name: &str) -> &'a str {
-    seen(owner, spec).find(|(own, value)| own == name && !value.is_empty()).map_or("", |(_, value)| value)
 }
 
 /// Whether only the latest sample at one time is needed.

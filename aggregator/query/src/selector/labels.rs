@@ -6,7 +6,7 @@ use quorate_common::model::series::SeriesSpec;
 use std::borrow::Cow;
 
 /// The prefix for an agent's label that clashes with one of the node labels.
-pub(crate) const EXPORTED: &str = "exported_";
+const EXPORTED: &str = "exported_";
 
 /// Whether a node's series describes a target, and so keeps its `job` and `instance`. No agent can claim the default
 /// job, which would let it pass for another node.
@@ -68,14 +68,29 @@ pub(super) fn own_value<'a>(spec: &'a SeriesSpec, name: &str) -> Option<&'a str>
     if name == "__name__" {
         return Some(&spec.metric.name);
     }
-    let own = |name: &str| spec.labels.get(name).unwrap_or("");
-    let moved = name.strip_prefix(EXPORTED).filter(|name| is_replaced(spec, name)).map_or("", own);
-    Some(if moved.is_empty() { own(name) } else { moved })
+    if let Some(value) = spec.labels.get(name) {
+        return Some(value);
+    }
+
+    let original = name.trim_start_matches(EXPORTED);
+    match spec.labels.get(original) {
+        Some(value) if is_replaced(spec, original) && exported_name(spec, original) == name => Some(value),
+        _ => Some(""),
+    }
+}
+
+/// The name that a replaced label moves to. As in Prometheus, the prefix repeats until the name is free.
+fn exported_name(spec: &SeriesSpec, name: &str) -> String {
+    let mut exported = format!("{EXPORTED}{name}");
+    while spec.labels.get(&exported).is_some() {
+        exported.insert_str(0, EXPORTED);
+    }
+    exported
 }
 
 /// The stored labels whose values can affect how users see this label.
 pub(crate) fn stored_labels(name: &str) -> [&str; 3] {
-    [name, name.strip_prefix(EXPORTED).unwrap_or(name), "job"]
+    [name, name.trim_start_matches(EXPORTED), "job"]
 }
 
 /// All labels of a series as users see them: the metric name first, the rest unordered.
@@ -89,7 +104,7 @@ pub fn seen<'a>(
         spec.labels.iter().filter(move |(name, _)| !is_relabelled || host_job::value_of(name).is_none());
     let own = own.map(move |(name, value)| {
         let is_moved = matches!(owner, Owner::Node(_)) && is_replaced(spec, name);
-        (if is_moved { Cow::Owned(format!("{EXPORTED}{name}")) } else { Cow::Borrowed(name) }, value)
+        (if is_moved { Cow::Owned(exported_name(spec, name)) } else { Cow::Borrowed(name) }, value)
     });
 
     let given =

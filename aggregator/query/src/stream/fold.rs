@@ -2,7 +2,7 @@
 
 use super::{SHARED_SERIES_MIN, STREAMED_PER_SAMPLE, Stream, Task, slices};
 use crate::parallel;
-use crate::selector::{EXPORTED, seen};
+use crate::selector::seen;
 use hashlink::DefaultHashBuilder;
 use quorate_promql::{Budget, Error, Folding, Groups, LabelSet, Need};
 use quorate_tsdb::ReadBuffers;
@@ -68,9 +68,7 @@ impl Stream<'_> {
 
         let hash = |number: usize| {
             let (owner, (_, spec)) = &self.found[number];
-            // A label set may drop these: a renamed label can clash with a stored one.
-            let labels =
-                seen(*owner, spec).filter(|(name, value)| !value.is_empty() && !name.starts_with(EXPORTED));
+            let labels = seen(*owner, spec).filter(|(_, value)| !value.is_empty());
             (labels.fold(0_u64, |sum, pair| sum.wrapping_add(hasher.hash_one(pair))), number)
         };
         let work =
