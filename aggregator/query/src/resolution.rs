@@ -65,18 +65,24 @@ pub struct ResolutionSource<'a> {
     samples_max: usize,
     /// The limit per selector, so that the first cannot use up the whole budget.
     each_max: usize,
-    annotations: RefCell<BTreeSet<String>>,
-    warnings: RefCell<BTreeSet<String>>,
-    /// The fallbacks that are counted for this query.
-    pub(crate) fallbacks: RefCell<BTreeSet<Fallback>>,
     /// The evaluator offered to stream the selector that it reads next.
     is_offered: Cell<bool>,
+    pub(crate) state: RefCell<QueryState>,
+}
+
+/// What the selectors of a query have caused so far.
+#[derive(Clone, Default)]
+pub(crate) struct QueryState {
+    annotations: BTreeSet<String>,
+    warnings: BTreeSet<String>,
+    /// The fallbacks that are counted for this query.
+    pub fallbacks: BTreeSet<Fallback>,
     /// The most series that a streamed selector has had to hold.
-    width: Cell<usize>,
+    width: usize,
     /// The query is evaluated in slices of steps.
-    is_sliced: Cell<bool>,
+    is_sliced: bool,
     /// A selector has too many samples to read, even in slices.
-    is_oversized: Cell<bool>,
+    is_oversized: bool,
 }
 
 impl<'a> ResolutionSource<'a> {
@@ -94,19 +100,14 @@ impl<'a> ResolutionSource<'a> {
             asked,
             samples_max,
             each_max,
-            annotations: RefCell::default(),
-            warnings: RefCell::default(),
-            fallbacks: RefCell::default(),
             is_offered: Cell::new(false),
-            width: Cell::new(1),
-            is_sliced: Cell::new(false),
-            is_oversized: Cell::new(false),
+            state: RefCell::default(),
         }
     }
 
     /// Annotations on what was read from rollups, and why.
     pub fn annotations(self) -> BTreeSet<String> {
-        self.annotations.into_inner()
+        self.state.into_inner().annotations
     }
 
     #[doc(hidden)]
@@ -117,7 +118,7 @@ impl<'a> ResolutionSource<'a> {
     fn annotate(&self, selection: &Selection, resolution: Resolution, why: &str) {
         let name = selection.name.as_deref().unwrap_or("a selector without a name");
         let word = if resolution == Resolution::Minute { "1m" } else { "1h" };
-        self.annotations.borrow_mut().insert(format!("{name} is read from {word} rollups: {why}"));
+        self.state.borrow_mut().annotations.insert(format!("{name} is read from {word} rollups: {why}"));
     }
 
     /// Adds an annotation if a function that cannot use rollups may be missing the start of its range.
@@ -136,7 +137,7 @@ impl<'a> ResolutionSource<'a> {
             let function = if function.is_empty() { "a range vector" } else { function };
             let text =
                 format!("{function} reads only raw samples: the start of this range may be past retention");
-            self.annotations.borrow_mut().insert(text);
+            self.state.borrow_mut().annotations.insert(text);
         }
     }
 
@@ -145,9 +146,14 @@ impl<'a> ResolutionSource<'a> {
         need.from_ms() < self.stored().store.deleted_until().as_millis()
     }
 
+    fn note_width(&self, width: usize) {
+        let mut state = self.state.borrow_mut();
+        state.width = state.width.max(width);
+    }
+
     /// Counts a fallback, once per query.
     fn fall_back(&self, fallback: Fallback) {
-        if self.fallbacks.borrow_mut().insert(fallback) {
+        if self.state.borrow_mut().fallbacks.insert(fallback) {
             fallback.count();
         }
     }
@@ -178,7 +184,8 @@ impl<'a> ResolutionSource<'a> {
         }
 
         // Cached samples count in full, in every slice.
-        if !self.is_sliced.get() && narrowing.is_empty() && self.samples.is_preferred(selection, need) {
+        let is_sliced = self.state.borrow().is_sliced;
+        if !is_sliced && narrowing.is_empty() && self.samples.is_preferred(selection, need) {
             return Ok(None);
         }
 
@@ -188,7 +195,7 @@ impl<'a> ResolutionSource<'a> {
             return Ok(None);
         };
         if stream.samples() > max {
-            self.is_oversized.set(true);
+            self.state.borrow_mut().is_oversized = true;
             let refusal = Err(Overrun::Samples(self.samples_max).into());
             return if has_rollups { decline(Fallback::LoadingSampleLimit) } else { refusal };
         }
@@ -203,7 +210,7 @@ impl<'a> ResolutionSource<'a> {
             Err(Error::Overrun(Overrun::Samples(_))) if has_rollups && trial.is_read_out() => {
                 return decline(Fallback::LoadingSampleLimit);
             }
-            result => result.inspect_err(|_| self.is_oversized.set(trial.is_read_out()))?,
+            result => result.inspect_err(|_| self.state.borrow_mut().is_oversized = trial.is_read_out())?,
         };
 
         if has_rollups && stream.is_retained() == Some(false) {
@@ -238,7 +245,7 @@ impl<'a> ResolutionSource<'a> {
         let stream =
             self.stored().stream(selection, &Narrowing::default(), need, self.samples_max, budget)?;
         let read = budget.clone().read(stream.map_or(0, |stream| stream.samples()));
-        Ok(read.inspect_err(|_| self.is_oversized.set(true))?)
+        Ok(read.inspect_err(|_| self.state.borrow_mut().is_oversized = true)?)
     }
 
     /// Reads raw samples, through the cache if there are few enough.
@@ -280,7 +287,7 @@ impl Source for ResolutionSource<'_> {
         }
 
         let streamed = self.stream(selection, reduction.narrowing(), need, budget, |stream, budget| {
-            self.width.set(self.width.get().max(stream.width()));
+            self.note_width(stream.width());
             stream.reduce(need, reduction, budget)
         });
 
@@ -302,7 +309,7 @@ impl Source for ResolutionSource<'_> {
         folding: &Folding<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<Option<Groups>, Error> {
-        // The latest values of nodes are in memory.
+        // The latest values of nodes are in memory. Those of other writers may be too many to load.
         if budget.is_in_memory() || is_latest(need) && !self.stored().has_written(selection, need) {
             return Ok(None);
         }
@@ -323,10 +330,12 @@ impl Source for ResolutionSource<'_> {
 
     fn begin_slices(&self) -> Option<usize> {
         self.is_offered.set(false);
-        self.is_sliced.set(true);
+        let mut state = self.state.borrow_mut();
+        state.is_sliced = true;
+
         // Otherwise each slice could choose another resolution.
-        let is_raw = self.fallbacks.borrow().iter().all(|fallback| *fallback == Fallback::LoadingExpression);
-        (is_raw && !self.is_oversized.get()).then(|| self.samples_max / self.width.get())
+        let is_raw = state.fallbacks.iter().all(|fallback| *fallback == Fallback::LoadingExpression);
+        (is_raw && !state.is_oversized).then(|| self.samples_max / state.width.max(1))
     }
 
     fn seen(

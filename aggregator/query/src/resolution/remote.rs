@@ -8,7 +8,7 @@ use quorate_promql::{Budget, Error, Need, Overrun, Selection, SharedSeries};
 impl ResolutionSource<'_> {
     /// The warnings so far: the result may lack samples.
     pub fn warnings(&self) -> Vec<String> {
-        self.warnings.borrow().iter().cloned().collect()
+        self.state.borrow().warnings.iter().cloned().collect()
     }
 
     /// The part of the range to read remotely. Warns if a part is missing and cannot be read.
@@ -25,7 +25,7 @@ impl ResolutionSource<'_> {
         if part.is_none() {
             // The latest sample of a series that still exists is after the takeover.
             let from_ms = if need.function.is_none() { need.ends.start_ms } else { need.from_ms() };
-            self.warnings.borrow_mut().extend(takeover_warning(stored.store, from_ms));
+            self.state.borrow_mut().warnings.extend(takeover_warning(stored.store, from_ms));
         }
         part
     }
@@ -52,11 +52,11 @@ impl ResolutionSource<'_> {
             Err(Error::Overrun(Overrun::Samples(_) | Overrun::Bytes(_))) if self.prefers_rollups(need) => {
                 let text = "the result has only local data: the remote store has too many samples for this \
                             range; shorten it or select fewer series";
-                self.warnings.borrow_mut().insert(text.to_owned());
+                self.state.borrow_mut().warnings.insert(text.to_owned());
                 return Ok(None);
             }
             Err(error) => {
-                self.warnings.borrow_mut().insert(failure_warning(error)?);
+                self.state.borrow_mut().warnings.insert(failure_warning(error)?);
                 return Ok(None);
             }
         };

@@ -15,9 +15,10 @@ impl<'a> ResolutionSource<'a> {
 
     /// Whether all that was read so far were raw samples, with none missing.
     pub(crate) fn is_cacheable(&self) -> bool {
-        !self.fallbacks.borrow().contains(&Fallback::LoadingRetention)
-            && self.annotations.borrow().is_empty()
-            && self.warnings.borrow().is_empty()
+        let state = self.state.borrow();
+        !state.fallbacks.contains(&Fallback::LoadingRetention)
+            && state.annotations.is_empty()
+            && state.warnings.is_empty()
     }
 
     /// See [`quorate_promql::Source::subquery`].
@@ -28,7 +29,7 @@ impl<'a> ResolutionSource<'a> {
     ) -> Result<Option<Answer>, Error> {
         let Some(cache) = self.subqueries else { return Ok(None) };
         // Slices would replace each other's steps.
-        if self.is_sliced.get() {
+        if self.state.borrow().is_sliced {
             return Ok(None);
         }
 
@@ -39,7 +40,7 @@ impl<'a> ResolutionSource<'a> {
 
             // After a part that cannot be cached, the whole grid is computed. Only its annotations count.
             if is_cacheable || grid == inner.grid() {
-                self.continue_from(source);
+                self.state.swap(&source.state);
             }
             Ok((answer?, is_cacheable))
         })?;
@@ -59,23 +60,9 @@ impl<'a> ResolutionSource<'a> {
             asked: self.asked,
             samples_max: self.samples_max,
             each_max: self.each_max,
-            annotations: self.annotations.clone(),
-            warnings: self.warnings.clone(),
-            fallbacks: self.fallbacks.clone(),
             is_offered: false.into(),
-            width: self.width.clone(),
-            is_sliced: self.is_sliced.clone(),
-            is_oversized: self.is_oversized.clone(),
+            state: self.state.clone(),
         }
-    }
-
-    fn continue_from(&self, other: ResolutionSource<'_>) {
-        self.annotations.replace(other.annotations.into_inner());
-        self.warnings.replace(other.warnings.into_inner());
-        self.fallbacks.replace(other.fallbacks.into_inner());
-        self.width.set(other.width.get());
-        self.is_sliced.set(other.is_sliced.get());
-        self.is_oversized.set(other.is_oversized.get());
     }
 }
 

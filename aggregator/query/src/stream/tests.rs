@@ -103,7 +103,7 @@ fn stream(
     };
     let mut budget = Budget::new(Limits { samples_max, ..Limits::default() }, &stop);
     let rows = ask(&source, text, options, &mut budget);
-    let fallbacks = source.fallbacks.take().into_iter().collect();
+    let fallbacks = source.state.borrow().fallbacks.iter().copied().collect();
     (rows, (source.annotations().len(), fallbacks), checks.get())
 }
 
