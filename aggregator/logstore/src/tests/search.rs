@@ -260,3 +260,19 @@ fn streams_with_a_common_label_share_chunks() {
     let (found, stats) = collect(&store.snapshot(), &Scan::new(&is_web, i64::MIN..i64::MAX));
     assert_eq!((found.len(), stats.lines), (16, 16));
 }
+
+#[test]
+fn a_search_skips_unsealed_lines_that_lack_its_text() {
+    let mut store = Fixture::new(config());
+    let mut sent = Batch::default();
+    let stream = sent.stream(&labels(&[("app", "a")]));
+    sent.push(stream, Entry::new(START, Level::Info, "a rare xylophone"));
+    store.push(&sent);
+
+    let lines_read = ["xylophone", "trombone"].map(|needle| {
+        let needles = [vec![needle.to_owned()]];
+        let scan = Scan { needles: &needles, ..Scan::new(&|_| true, i64::MIN..i64::MAX) };
+        collect(&store.snapshot(), &scan).1.lines
+    });
+    assert_eq!(lines_read, [1, 0]);
+}

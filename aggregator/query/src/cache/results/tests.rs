@@ -104,18 +104,35 @@ fn answer(
     text: &str,
     grid: Grid,
 ) -> (Answer, Notes) {
-    let (query, limits, live) = (Query::parse(text).unwrap(), Limits::default(), Live::default());
-    let request = PromqlRequest::new(text, &query, options(grid), RequestedResolution::Auto, limits);
-    let source = CachingSource {
-        stored: TsdbSource { members, store },
-        members,
-        held: &Held::disabled(),
-        live: &live,
-    };
-    let budget = &mut Budget::new(limits, &|| None);
-    match cache {
-        Some(cache) => cache.evaluate_promql(&request, &source, budget).unwrap(),
-        None => request.evaluate(&source, budget).unwrap(),
+    Reader { cache, ..Reader::of(store, members) }.answer(text, grid, &Held::disabled()).unwrap()
+}
+
+struct Reader<'a> {
+    store: &'a Db,
+    members: &'a Arc<[Member]>,
+    cache: Option<&'a ResultCache>,
+    resolution: RequestedResolution,
+    /// What is left of the limit on samples.
+    samples_max: usize,
+}
+
+impl<'a> Reader<'a> {
+    fn of(store: &'a Db, members: &'a Arc<[Member]>) -> Reader<'a> {
+        let samples_max = Limits::default().samples_max;
+        Reader { store, members, cache: None, resolution: RequestedResolution::Auto, samples_max }
+    }
+
+    fn answer(&self, text: &str, grid: Grid, held: &Held) -> Result<(Answer, Notes), Error> {
+        let Reader { store, members, cache, resolution, samples_max } = *self;
+        let (query, limits, live) = (Query::parse(text).unwrap(), Limits::default(), Live::default());
+        let request = PromqlRequest::new(text, &query, options(grid), resolution, limits);
+        let source = CachingSource { stored: TsdbSource { members, store }, members, held, live: &live };
+        let budget = &mut Budget::new(limits, &|| None);
+        budget.read(limits.samples_max - samples_max).unwrap();
+        match cache {
+            Some(cache) => cache.evaluate_promql(&request, &source, budget),
+            None => request.evaluate(&source, budget),
+        }
     }
 }
 
@@ -190,18 +207,40 @@ fn skipping_changes_no_value() {
 
 /// Evaluates a query within a limit on the samples that it reads.
 fn within(cache: &ResultCache, store: &Db, text: &str, grid: Grid, samples_max: usize) -> Result<(), Error> {
-    let (query, live, members) = (Query::parse(text).unwrap(), Live::default(), &members(0));
-    let request =
-        PromqlRequest::new(text, &query, options(grid), RequestedResolution::Samples, Limits::default());
-    let source = CachingSource {
-        stored: TsdbSource { members, store },
-        members,
-        held: &Held::disabled(),
-        live: &live,
-    };
-    let budget = &mut Budget::new(Limits::default(), &|| None);
-    budget.read(Limits::default().samples_max - samples_max).unwrap();
-    cache.evaluate_promql(&request, &source, budget).map(drop)
+    let (members, resolution) = (members(0), RequestedResolution::Samples);
+    let reader = Reader { cache: Some(cache), resolution, samples_max, ..Reader::of(store, &members) };
+    reader.answer(text, grid, &Held::disabled()).map(drop)
+}
+
+#[test]
+fn cached_samples_change_no_value() {
+    let (cache, held) = (ResultCache::default(), Held::default());
+    while_changing(4, 86_400, |store, members, grid| {
+        let reader = Reader { cache: Some(&cache), ..Reader::of(store, members) };
+        for text in QUERIES.into_iter().chain(SKIPPING) {
+            let (cached, _) = reader.answer(text, grid, &held).unwrap();
+            let (plain, _) = answer(None, store, members, text, grid);
+            assert_eq!(rows(&cached.data), rows(&plain.data), "{text} at {grid:?}");
+        }
+    });
+}
+
+#[test]
+fn written_series_are_streamed_until_requests_repeat() {
+    let (store, members, held) = (filled(Arc::default()), members(0), Held::default());
+    for (series, step) in (1..40).flat_map(|series| (250..310).map(move |step| (series, step))) {
+        write(&store, series, step * STEP_MS, 1.0);
+    }
+
+    // Only a stream fits this limit, since its samples count at a discount.
+    let resolution = RequestedResolution::Samples;
+    let reader = Reader { resolution, samples_max: 20, ..Reader::of(&store, &members) };
+    let instant = Grid::instant(300 * STEP_MS);
+    assert_eq!(rows(&reader.answer("x{a!='0'}", instant, &Held::disabled()).unwrap().0.data).len(), 39);
+
+    let grid = Grid { start_ms: 260 * STEP_MS, step_ms: STEP_MS, count: 40 };
+    let streamed = (0..20).take_while(|_| reader.answer("rate(x{a!='0'}[10m])", grid, &held).is_ok());
+    assert_eq!(streamed.count(), 6);
 }
 
 #[test]
@@ -241,7 +280,8 @@ fn matches_a_renamed_label_that_clashes_with_a_stored_one() {
     let grid = Grid { start_ms: 308 * STEP_MS, step_ms: STEP_MS, count: 2 };
     let [alone, matched] =
         ["y", "y and y"].map(|text| rows(&answer(None, &store, &members(0), text, grid).0.data));
-    assert_eq!((matched.len(), matched), (1, alone));
+    assert!(matches!(&*alone, [only] if only.contains("renamed") && only.contains("stored")), "{alone:?}");
+    assert_eq!(matched, alone);
 }
 
 #[test]
