@@ -40,7 +40,7 @@ impl<'a> ResolutionSource<'a> {
 
             // After a part that cannot be cached, the whole grid is computed. Only its annotations count.
             if is_cacheable || grid == inner.grid() {
-                self.state.swap(&source.state);
+                self.state.replace(source.state.into_inner());
             }
             Ok((answer?, is_cacheable))
         })?;

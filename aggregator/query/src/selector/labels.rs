@@ -68,15 +68,14 @@ pub(super) fn own_value<'a>(spec: &'a SeriesSpec, name: &str) -> Option<&'a str>
     if name == "__name__" {
         return Some(&spec.metric.name);
     }
-    if let Some(value) = spec.labels.get(name) {
-        return Some(value);
-    }
+    Some(spec.labels.get(name).or_else(|| moved_value(spec, name)).unwrap_or_default())
+}
 
-    let original = name.trim_start_matches(EXPORTED);
-    match spec.labels.get(original) {
-        Some(value) if is_replaced(spec, original) && exported_name(spec, original) == name => Some(value),
-        _ => Some(""),
-    }
+/// The value of the replaced label that [`exported_name`] moves to this free name.
+fn moved_value<'a>(spec: &'a SeriesSpec, name: &str) -> Option<&'a str> {
+    let shorter = name.strip_prefix(EXPORTED)?;
+    let value = spec.labels.get(shorter)?;
+    if is_replaced(spec, shorter) { Some(value) } else { moved_value(spec, shorter) }
 }
 
 /// The name that a replaced label moves to. As in Prometheus, the prefix repeats until the name is free.

@@ -126,6 +126,7 @@ pub(crate) fn read_index_into(payload: &[u8], sink: &mut impl EntrySink) -> Resu
     let count = reader.count()?;
     sink.reserve(count);
 
+    // All entries share this buffer.
     let mut series = Vec::new();
     for _ in 0..count {
         let node = reader.node()?;
@@ -157,14 +158,17 @@ fn take_ids(reader: &mut Reader<'_>, series: &mut Vec<SeriesId>) -> Result<(), R
     let mut before = 0;
     while series.len() < count {
         let id = take_id(reader, &mut before)?;
+        series.push(id);
 
         // Series that began together have consecutive IDs.
-        let steps = reader.0.iter().take(count - series.len() - 1).take_while(|byte| **byte == STEP_OF_ONE);
-        let steps = steps.count();
-        let last = u32::try_from(id.0 as usize + steps).map_err(|_| RecordError::Range("a series"))?;
-        series.extend((id.0..last).map(SeriesId));
-        series.push(SeriesId(last));
+        let following = reader.0.iter().take(count - series.len());
+        let steps = following.take_while(|byte| **byte == STEP_OF_ONE).count();
+        if steps == 0 {
+            continue;
+        }
 
+        let last = u32::try_from(id.0 as usize + steps).map_err(|_| RecordError::Range("a series"))?;
+        series.extend((id.0..last).map(|previous| SeriesId(previous + 1)));
         reader.0 = &reader.0[steps..];
         before = last.into();
     }
@@ -202,6 +206,7 @@ fn take_cover(reader: &mut Reader<'_>) -> Result<Cover, RecordError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::block::chunk_table::ChunksBuilder;
     use quorate_common::rng::{Rng, SeededRng};
 
     #[test]
@@ -227,6 +232,12 @@ mod tests {
             let mut damaged = bytes.clone();
             damaged[rng.below(bytes.len() as u64) as usize] ^= 1 << rng.below(8);
             refused += usize::from(read_index(&damaged).is_err());
+
+            let mut builder = ChunksBuilder::default();
+            if read_index_into(&damaged, &mut builder).is_ok() {
+                let found: usize = builder.finish().of(NodeId(-5)).map(|chunk| chunk.series().count()).sum();
+                assert!(found <= damaged.len());
+            }
         }
         assert!(refused > 500, "{refused}");
     }

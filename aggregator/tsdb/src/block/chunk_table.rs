@@ -9,7 +9,7 @@ use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
 use std::ops::Range;
 
-/// Stands for the list of a chunk that has every ID from its least to its greatest, in order.
+/// In place of a list, for a chunk that has every ID from its least to its greatest, in order.
 const CONSECUTIVE: u32 = u32::MAX;
 
 type TimeRange = (WallTime, WallTime);
@@ -66,6 +66,14 @@ impl FoundChunk<'_> {
     pub fn series(&self) -> impl Iterator<Item = SeriesId> {
         self.run.clone().map(SeriesId).chain(self.list.iter().copied())
     }
+
+    /// Whether it has one of the sorted IDs, none of which is below its least.
+    fn has_any(&self, ids: &[SeriesId]) -> bool {
+        let Some(next) = ids.first() else { return false };
+        self.run.contains(&next.0)
+            || self.list.contains(next)
+            || self.list.iter().any(|id| ids.binary_search(id).is_ok())
+    }
 }
 
 /// Collects entries in any order.
@@ -82,15 +90,12 @@ impl EntrySink for ChunksBuilder {
 
     fn push(&mut self, entry: &Entry) {
         let Entry { node, at, bytes, first, last, rows, ref series } = *entry;
-        let (least, greatest, list) = match ends_if_consecutive(series) {
-            Some((least, greatest)) => (least, greatest, CONSECUTIVE),
-            None => {
-                let list = saturated(self.lists.len() as u64);
-                self.lists.push(series.as_slice().into());
-                let ids = series.iter().copied();
-                (ids.clone().min().unwrap_or_default(), ids.max().unwrap_or_default(), list)
-            }
-        };
+        let (least, greatest) = bounds(series);
+        let mut list = CONSECUTIVE;
+        if !is_consecutive(series) {
+            list = saturated(self.lists.len() as u64);
+            self.lists.push(series.as_slice().into());
+        }
 
         let bytes = saturated(bytes);
         let rows = saturated(rows);
@@ -99,7 +104,8 @@ impl EntrySink for ChunksBuilder {
     }
 
     fn set_rows(&mut self, position: usize, rows: u64) {
-        self.slots[position].1.rows = saturated(rows);
+        let (_, slot) = &mut self.slots[position];
+        slot.rows = saturated(rows);
     }
 }
 
@@ -111,7 +117,9 @@ impl ChunksBuilder {
         let mut slots = Vec::with_capacity(self.slots.len());
         let mut extents = Vec::new();
         for own in self.slots.chunk_by(|one, next| one.0 == next.0) {
-            // Plain numbers sort several times faster than slots or pairs.
+            let (node, _) = own[0];
+
+            // A key has the least ID in its high half and the position in its low half. It sorts faster than a pair.
             let keys =
                 own.iter().zip(0..).map(|((_, slot), position)| u64::from(slot.least.0) << 32 | position);
             let mut keys: Vec<u64> = keys.collect();
@@ -128,7 +136,7 @@ impl ChunksBuilder {
             }
 
             let series = (slots[begin].least, reach);
-            extents.push(Extent { node: own[0].0, place: begin..slots.len(), series, times });
+            extents.push(Extent { node, place: begin..slots.len(), series, times });
         }
 
         self.lists.shrink_to_fit();
@@ -172,23 +180,25 @@ impl Chunks {
     ) -> impl Iterator<Item = FoundChunk<'a>> {
         let is_near = |own: &&Extent| own.times.0 <= to && own.times.1 >= from && has_any(wanted, own.series);
         let slots = self.slots_of(self.extent(node).filter(is_near));
-        let [first, last] = [wanted.first(), wanted.last()].map(|id| id.copied().unwrap_or_default());
+        let first = wanted.first().copied().unwrap_or_default();
+        let last = wanted.last().copied().unwrap_or_default();
 
         // Earlier chunks end before the first wanted ID; later ones start after the last.
         let begin = slots.partition_point(|slot| slot.reach < first);
         let end = slots.partition_point(|slot| slot.least <= last);
+        let near = slots.get(begin..end).unwrap_or_default();
+
+        // The wanted IDs from the current chunk's least on.
         let mut later = wanted;
-        slots.get(begin..end).unwrap_or_default().iter().filter_map(move |slot| {
-            if later.first()? < &slot.least {
+        near.iter().filter_map(move |slot| {
+            if later.first().is_some_and(|next| *next < slot.least) {
                 later = &later[later.partition_point(|id| *id < slot.least)..];
             }
-            let next = later.first().filter(|id| **id <= slot.greatest)?;
-
-            let chunk = self.found(node, slot);
-            let has_wanted = chunk.run.contains(&next.0)
-                || chunk.list.contains(next)
-                || chunk.list.iter().any(|id| later.binary_search(id).is_ok());
-            (has_wanted && chunk.entry.touches(from, to)).then_some(chunk)
+            let is_between = later.first().is_none_or(|next| *next > slot.greatest);
+            if is_between || slot.first > to || slot.last < from {
+                return None;
+            }
+            Some(self.found(node, slot)).filter(|chunk| chunk.has_any(later))
         })
     }
 
@@ -204,21 +214,31 @@ impl Chunks {
         let Slot { at, first, last, bytes, rows, .. } = *slot;
         let entry =
             Entry { node, at, bytes: bytes.into(), first, last, rows: rows.into(), series: Vec::new() };
-        match self.lists.get(slot.list as usize) {
-            Some(list) => FoundChunk { entry, run: 0..0, list },
-            None => FoundChunk { entry, run: slot.least.0..slot.greatest.0 + 1, list: &[] },
+        if slot.list == CONSECUTIVE {
+            FoundChunk { entry, run: slot.least.0..slot.greatest.0 + 1, list: &[] }
+        } else {
+            FoundChunk { entry, run: 0..0, list: &self.lists[slot.list as usize] }
         }
     }
 }
 
-/// The first and the last ID, if they and those between them fit a `Range<u32>`.
-fn ends_if_consecutive(ids: &[SeriesId]) -> Option<(SeriesId, SeriesId)> {
-    let first = *ids.first()?;
-    let end = first.0.checked_add(u32::try_from(ids.len()).ok()?)?;
+/// The least and the greatest ID.
+fn bounds(ids: &[SeriesId]) -> (SeriesId, SeriesId) {
+    let numbers = ids.iter().map(|id| id.0);
+    let least = numbers.clone().reduce(u32::min).unwrap_or_default();
+    let greatest = numbers.reduce(u32::max).unwrap_or_default();
+    (SeriesId(least), SeriesId(greatest))
+}
+
+/// Whether the IDs are those of a `Range<u32>` that is not empty.
+fn is_consecutive(ids: &[SeriesId]) -> bool {
+    let Some((first, last)) = ids.first().zip(ids.last()) else { return false };
+    if *last == SeriesId(u32::MAX) || last.0 as usize + 1 != first.0 as usize + ids.len() {
+        return false;
+    }
 
     // Without an early exit, the compiler vectorises it.
-    let differences = ids.iter().zip(first.0..end).fold(0, |bits, (id, expected)| bits | (id.0 ^ expected));
-    (differences == 0).then_some((first, SeriesId(end - 1)))
+    ids.iter().zip(first.0..last.0).fold(0, |bits, (id, expected)| bits | (id.0 ^ expected)) == 0
 }
 
 /// Whether any of the sorted IDs is in an inclusive range.

@@ -90,6 +90,7 @@ mod tests {
     }
 
     fn entries(series: u32) -> Arc<Chunks> {
+        // Consecutive IDs would take no memory.
         let series = (0..series).rev().map(SeriesId).collect();
         let (first, last) = (WallTime(0), WallTime(0));
         Arc::new(Chunks::new(&[Entry { node: NodeId(1), at: 0, bytes: 0, first, last, rows: 1, series }]))

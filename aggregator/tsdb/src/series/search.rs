@@ -77,7 +77,8 @@ impl IdSet {
             let Some(word) = self.0.get_mut(ids.start as usize / 64) else { return };
             let shift = ids.start % 64;
             let count = (ids.end - ids.start).min(64 - shift);
-            *word |= u64::MAX >> (64 - count) << shift;
+            let ones = u64::MAX >> (64 - count);
+            *word |= ones << shift;
             ids.start += count;
         }
     }

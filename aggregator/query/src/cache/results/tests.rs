@@ -240,7 +240,7 @@ fn written_series_are_streamed_until_requests_repeat() {
 
     let grid = Grid { start_ms: 260 * STEP_MS, step_ms: STEP_MS, count: 40 };
     let streamed = (0..20).take_while(|_| reader.answer("rate(x{a!='0'}[10m])", grid, &held).is_ok());
-    assert_eq!(streamed.count(), 6);
+    assert_eq!(streamed.count(), 6, "the seventh request fills the sample cache");
 }
 
 #[test]
