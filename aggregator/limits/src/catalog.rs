@@ -15,7 +15,7 @@ pub struct Bound {
     pub value: u64,
     /// The allowed range.
     pub allowed: RangeInclusive<u64>,
-    /// The reason counted when it is hit; `None` if only the kernel or the peer's flow control observes that.
+    /// The reason counted when it is hit; `None` if that is not observed, or is counted with failed logins.
     pub bites: Option<Reason>,
 }
 
@@ -196,12 +196,7 @@ impl RejoinLimits {
             bound("limits.rejoin.attempts_max", self.attempts_max, COUNT, attempts),
             bound("limits.rejoin.attempts_window_ms", self.attempts_window_ms, TIME_MS, attempts),
             bound("limits.rejoin.nodes_max", self.nodes_max, COUNT, attempts),
-            bound(
-                "limits.rejoin.chain_certificates_max",
-                self.chain_certificates_max,
-                chain,
-                Reason::Unauthenticated,
-            ),
+            bound("limits.rejoin.chain_certificates_max", self.chain_certificates_max, chain, None),
         ]
     }
 }
@@ -263,5 +258,12 @@ mod tests {
             assert!(bound.allowed.contains(&bound.value), "{bound:?}");
         }
         assert_eq!(shown.len(), limits.bounds().len(), "keys are unique");
+    }
+
+    #[test]
+    fn a_failed_login_is_no_hit_of_a_limit() {
+        for bound in Limits::default().bounds() {
+            assert_ne!(bound.bites, Some(Reason::Unauthenticated), "{}", bound.key);
+        }
     }
 }
