@@ -292,7 +292,7 @@ impl Feed {
             return;
         }
 
-        let Ok(index) = blocks.entries(block) else { return };
+        let Ok(index) = blocks.table(block) else { return };
         let mut count = 0;
         for (owner, ranges) in pending.iter() {
             for chunk in index.of(owner) {

@@ -206,7 +206,7 @@ fn take_cover(reader: &mut Reader<'_>) -> Result<Cover, RecordError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::block::chunk_table::ChunksBuilder;
+    use crate::block::chunk_table::TableBuilder;
     use quorate_common::rng::{Rng, SeededRng};
 
     #[test]
@@ -233,7 +233,7 @@ mod tests {
             damaged[rng.below(bytes.len() as u64) as usize] ^= 1 << rng.below(8);
             refused += usize::from(read_index(&damaged).is_err());
 
-            let mut builder = ChunksBuilder::default();
+            let mut builder = TableBuilder::default();
             if read_index_into(&damaged, &mut builder).is_ok() {
                 let found: usize = builder.finish().of(NodeId(-5)).map(|chunk| chunk.series().count()).sum();
                 assert!(found <= damaged.len());

@@ -16,7 +16,7 @@ type TimeRange = (WallTime, WallTime);
 
 /// A block's chunks, sorted by node and by their least series ID.
 #[derive(Debug, Default)]
-pub struct Chunks {
+pub(crate) struct ChunkTable {
     slots: Vec<Slot>,
     /// The series of the chunks whose IDs are not consecutive.
     lists: Vec<Box<[SeriesId]>>,
@@ -38,7 +38,7 @@ struct Slot {
     greatest: SeriesId,
     /// The greatest ID in this chunk and the node's earlier chunks.
     reach: SeriesId,
-    /// A position in [`Chunks::lists`], or [`CONSECUTIVE`].
+    /// A position in [`ChunkTable::lists`], or [`CONSECUTIVE`].
     list: u32,
 }
 
@@ -52,7 +52,7 @@ struct Extent {
 }
 
 /// A chunk that was found. Its series are either a run or a list, and the other is empty.
-pub struct FoundChunk<'a> {
+pub(crate) struct FoundChunk<'a> {
     /// Its entry, without the series.
     pub entry: Entry,
     /// Its series, if their IDs are consecutive.
@@ -63,7 +63,7 @@ pub struct FoundChunk<'a> {
 
 impl FoundChunk<'_> {
     /// Its series, in the order of their columns.
-    pub fn series(&self) -> impl Iterator<Item = SeriesId> {
+    pub(crate) fn series(&self) -> impl Iterator<Item = SeriesId> {
         self.run.clone().map(SeriesId).chain(self.list.iter().copied())
     }
 
@@ -78,12 +78,12 @@ impl FoundChunk<'_> {
 
 /// Collects entries in any order.
 #[derive(Default)]
-pub(crate) struct ChunksBuilder {
+pub(crate) struct TableBuilder {
     slots: Vec<(NodeId, Slot)>,
     lists: Vec<Box<[SeriesId]>>,
 }
 
-impl EntrySink for ChunksBuilder {
+impl EntrySink for TableBuilder {
     fn reserve(&mut self, count: usize) {
         self.slots.reserve_exact(count);
     }
@@ -109,9 +109,9 @@ impl EntrySink for ChunksBuilder {
     }
 }
 
-impl ChunksBuilder {
+impl TableBuilder {
     /// Sorts the entries. Those of a node with the same least ID keep their order.
-    pub(crate) fn finish(mut self) -> Chunks {
+    pub(crate) fn finish(mut self) -> ChunkTable {
         self.slots.sort_by_key(|(node, _)| *node);
 
         let mut slots = Vec::with_capacity(self.slots.len());
@@ -140,14 +140,14 @@ impl ChunksBuilder {
         }
 
         self.lists.shrink_to_fit();
-        Chunks { slots, lists: self.lists, extents, is_partial: false }
+        ChunkTable { slots, lists: self.lists, extents, is_partial: false }
     }
 }
 
-impl Chunks {
+impl ChunkTable {
     /// Builds the table from entries in any order.
-    pub fn new(entries: &[Entry]) -> Chunks {
-        let mut builder = ChunksBuilder::default();
+    pub(crate) fn new(entries: &[Entry]) -> ChunkTable {
+        let mut builder = TableBuilder::default();
         for entry in entries {
             builder.push(entry);
         }
@@ -155,24 +155,33 @@ impl Chunks {
     }
 
     /// Memory usage in bytes.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let series: usize = self.lists.iter().map(|list| size_of_val(&**list)).sum();
         let tables = size_of_val(&*self.slots) + size_of_val(&*self.lists) + size_of_val(&*self.extents);
-        size_of::<Chunks>() + tables + series
+        size_of::<ChunkTable>() + tables + series
+    }
+
+    /// The nodes that have chunks, ascending.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.extents.iter().map(|extent| extent.node)
     }
 
     /// The chunks of a node.
-    pub fn of(&self, node: NodeId) -> impl Iterator<Item = FoundChunk<'_>> {
+    pub(crate) fn of(&self, node: NodeId) -> impl Iterator<Item = FoundChunk<'_>> {
         self.slots_of(self.extent(node)).iter().map(move |slot| self.found(node, slot))
     }
 
     /// The chunks of a node that overlap a time range.
-    pub fn touching(&self, node: NodeId, (from, to): TimeRange) -> impl Iterator<Item = FoundChunk<'_>> {
+    pub(crate) fn touching(
+        &self,
+        node: NodeId,
+        (from, to): TimeRange,
+    ) -> impl Iterator<Item = FoundChunk<'_>> {
         self.of(node).filter(move |chunk| chunk.entry.touches(from, to))
     }
 
     /// The chunks of a node that overlap a time range and contain any of the sorted `wanted` series.
-    pub fn with<'a>(
+    pub(crate) fn with<'a>(
         &'a self,
         node: NodeId,
         wanted: &'a [SeriesId],
@@ -283,7 +292,7 @@ mod tests {
         let mut hits = 0;
         for _ in 0..500 {
             let entries: Vec<Entry> = (0..rng.below(30)).map(|at| random_entry(&mut rng, at)).collect();
-            let mut builder = ChunksBuilder::default();
+            let mut builder = TableBuilder::default();
             read_index_into(&write_index(&Cover::default(), &entries), &mut builder).unwrap();
             let chunks = builder.finish();
 
@@ -308,7 +317,7 @@ mod tests {
     fn consecutive_series_take_no_memory() {
         let bytes = |count| {
             let series = (0..count).map(SeriesId).collect();
-            Chunks::new(&[Entry { series, ..random_entry(&mut SeededRng::new(1), 0) }]).bytes()
+            ChunkTable::new(&[Entry { series, ..random_entry(&mut SeededRng::new(1), 0) }]).bytes()
         };
         assert_eq!(bytes(64), bytes(1));
     }

@@ -3,7 +3,7 @@
 //! A one-hour query touches dozens of blocks, and the next query mostly the same ones. Sealing and rollup building
 //! bypass the cache, since they use an index only once.
 
-use crate::block::chunk_table::Chunks;
+use crate::block::chunk_table::ChunkTable;
 use crate::block::meta::{BlockMeta, Key};
 use hashlink::LinkedHashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,7 +21,7 @@ pub(crate) struct Cache {
 #[derive(Debug, Default)]
 struct CachedIndexes {
     /// Least recently used first.
-    lists: LinkedHashMap<Key, Arc<Chunks>>,
+    lists: LinkedHashMap<Key, Arc<ChunkTable>>,
     bytes: usize,
 }
 
@@ -32,12 +32,12 @@ impl Cache {
     }
 
     /// A block's index, if cached.
-    pub(crate) fn get(&self, volume: &BlockMeta) -> Option<Arc<Chunks>> {
+    pub(crate) fn get(&self, volume: &BlockMeta) -> Option<Arc<ChunkTable>> {
         self.kept().lists.to_back(&volume.key()).cloned()
     }
 
     /// Caches a block's index, evicting the least recently used.
-    pub(crate) fn put(&self, volume: &BlockMeta, entries: Arc<Chunks>) {
+    pub(crate) fn put(&self, volume: &BlockMeta, entries: Arc<ChunkTable>) {
         let bytes = entries.bytes();
         if bytes > self.bytes_max {
             return;
@@ -89,11 +89,11 @@ mod tests {
         BlockMeta { contents, order, bytes, index_bytes, salt, index, path }
     }
 
-    fn entries(series: u32) -> Arc<Chunks> {
+    fn entries(series: u32) -> Arc<ChunkTable> {
         // Consecutive IDs would take no memory.
         let series = (0..series).rev().map(SeriesId).collect();
         let (first, last) = (WallTime(0), WallTime(0));
-        Arc::new(Chunks::new(&[Entry { node: NodeId(1), at: 0, bytes: 0, first, last, rows: 1, series }]))
+        Arc::new(ChunkTable::new(&[Entry { node: NodeId(1), at: 0, bytes: 0, first, last, rows: 1, series }]))
     }
 
     #[test]

@@ -170,7 +170,7 @@ impl BlockStore {
         mut visit: impl FnMut(SeriesId),
     ) {
         for volume in self.of(from, to, is_wanted) {
-            let Ok(entries) = self.entries(&volume) else { continue };
+            let Ok(entries) = self.table(&volume) else { continue };
             for chunk in entries.touching(node, (from, to)) {
                 chunk.series().for_each(&mut visit);
             }
@@ -253,7 +253,7 @@ impl BlockStore {
         (from, to): (WallTime, WallTime),
         mut read: impl FnMut(Chunk) -> Result<(), ChunkError>,
     ) {
-        let Ok(entries) = self.entries(volume) else { return };
+        let Ok(entries) = self.table(volume) else { return };
         for FoundChunk { entry, .. } in entries.with(node, wanted.ids(), (from, to)) {
             match self.chunk(volume, &entry).map(|chunk| chunk.map(&mut read)) {
                 Ok(Some(Ok(()))) => {}

@@ -189,7 +189,7 @@ fn locate(blocks: &BlockStore, owners: &mut [OwnerPlan], ranges: &[Range], max: 
             continue;
         }
 
-        let Ok(index) = blocks.entries(&block) else { continue };
+        let Ok(index) = blocks.table(&block) else { continue };
         for OwnerPlan { node, wanted, series, chunks, .. } in &mut *owners {
             for chunk in index.with(*node, wanted.ids(), (*from, *to)) {
                 let entry = &chunk.entry;

@@ -349,7 +349,7 @@ impl Engine {
                     stretches.push((contents.start(), WallTime(contents.end().0.saturating_sub(1))));
                 }
                 Fresh::Late(volume) => {
-                    let Ok(entries) = self.blocks.entries(&volume) else { continue };
+                    let Ok(entries) = self.blocks.table(&volume) else { continue };
                     stretches.extend(entries.of(node).map(|chunk| (chunk.entry.first, chunk.entry.last)));
                 }
             }

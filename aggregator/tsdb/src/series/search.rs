@@ -222,7 +222,7 @@ impl Db {
         // Read blocks after the head, so that a concurrent seal hides nothing.
         let Some(engine) = &self.engine else { return Some(Needed { live: needed, marked }) };
         for block in engine.blocks.of(from, to, Contents::is_raw) {
-            let entries = engine.blocks.entries(&block).ok()?;
+            let entries = engine.blocks.table(&block).ok()?;
             for chunk in entries.touching(node, (from, to)) {
                 needed.insert_run(chunk.run);
                 for id in chunk.list {

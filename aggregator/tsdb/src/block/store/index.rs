@@ -2,7 +2,7 @@
 
 use super::{BlockStore, FILE_BYTES_MAX};
 use crate::block::chunk_index::{Cover, Entry, read_index, read_index_into};
-use crate::block::chunk_table::{Chunks, ChunksBuilder};
+use crate::block::chunk_table::{ChunkTable, TableBuilder};
 use crate::block::meta::BlockMeta;
 use crate::block::scan::{Scan, scan};
 use crate::wal::record::RecordError;
@@ -15,7 +15,7 @@ impl BlockStore {
     ///
     /// # Errors
     /// Disk I/O failed.
-    pub fn entries(&self, volume: &BlockMeta) -> io::Result<Arc<Chunks>> {
+    pub(crate) fn table(&self, volume: &BlockMeta) -> io::Result<Arc<ChunkTable>> {
         let entries = self.cache.get(volume).map_or_else(|| self.cache_index(volume), Ok)?;
         if entries.is_partial {
             self.report_unread(volume, &io::ErrorKind::InvalidData.into());
@@ -23,7 +23,7 @@ impl BlockStore {
         Ok(entries)
     }
 
-    fn cache_index(&self, volume: &BlockMeta) -> io::Result<Arc<Chunks>> {
+    fn cache_index(&self, volume: &BlockMeta) -> io::Result<Arc<ChunkTable>> {
         let entries = self.load_table(volume).inspect_err(|error| self.report_unread(volume, error))?;
         let entries = Arc::new(entries);
         self.cache.put(volume, entries.clone());
@@ -32,14 +32,14 @@ impl BlockStore {
         Ok(entries)
     }
 
-    fn load_table(&self, volume: &BlockMeta) -> io::Result<Chunks> {
-        let mut builder = ChunksBuilder::default();
+    fn load_table(&self, volume: &BlockMeta) -> io::Result<ChunkTable> {
+        let mut builder = TableBuilder::default();
         if self.parse_index(volume, |payload| read_index_into(payload, &mut builder))?.is_some() {
             return Ok(builder.finish());
         }
 
         let found = self.scan_block(volume)?;
-        let mut table = Chunks::new(&found.entries);
+        let mut table = ChunkTable::new(&found.entries);
         table.is_partial = found.damaged > 0;
         Ok(table)
     }

@@ -88,6 +88,19 @@ fn counts_read_errors() {
 }
 
 #[test]
+fn the_released_view_of_an_index_has_whole_entries() {
+    let (_, blocks) = block_store();
+    write(&blocks, 3).unwrap();
+    let volume = blocks.all()[0].clone();
+    let (released, entries) = (blocks.entries(&volume).unwrap(), blocks.index(&volume).unwrap().1);
+    assert!(!entries.is_empty());
+    for entry in &entries {
+        let mut found = released.with(entry.node, &entry.series[..1], (entry.first, entry.last));
+        assert!(found.any(|found| found == entry), "{entry:?}");
+    }
+}
+
+#[test]
 fn corrupt_byte_loses_at_most_one_chunk() {
     let (disk, blocks) = block_store();
     write(&blocks, 3).unwrap();
