@@ -181,7 +181,7 @@ async fn reload_applies_only_valid_server_certificate() {
 async fn audit_log_records_reload_changes() {
     let mut aggregator = Aggregator::start().await;
     let before = "[limits.door]\nconnections_max = 100\n";
-    assert_eq!(aggregator.reload_with(before).await, "nothing changed");
+    assert_eq!(aggregator.reload_with(before).await, "no key or rule expression changed");
     let after = "[limits.door]\nconnections_max = 7\n[limits.rejoin]\nattempts_max = 3\n";
     let expect = "limits.door.connections_max: 100 → 7, limits.rejoin.attempts_max: 10 → 3";
     assert_eq!(aggregator.reload_with(after).await, expect);
@@ -196,6 +196,23 @@ async fn audit_log_records_reload_changes() {
     std::fs::write(&paths.server_chain, &other.chain_pem).unwrap();
     std::fs::write(&paths.server_key, other.key_pem.as_bytes()).unwrap();
     assert_eq!(aggregator.reload_with(after).await, "new certificate");
+}
+
+#[tokio::test]
+async fn audit_log_names_the_rules_that_a_reload_changes() {
+    let mut aggregator = Aggregator::start().await;
+    let file = aggregator.dir.path().join("own.yml");
+    let write =
+        |rules: &str| std::fs::write(&file, format!("groups: [{{name: own, rules: [{rules}]}}]")).unwrap();
+    let config = format!("[rules]\nfiles = [{file:?}]\n");
+    write("{alert: Edited, expr: up > 1}, {alert: Kept, expr: up > 2}, {alert: Old, expr: up > 3}");
+    aggregator.reload_with(&config).await;
+
+    write("{alert: Edited, expr: up > 4}, {alert: Kept, expr: up > 2}, {alert: New, expr: up > 3}");
+    assert_eq!(
+        aggregator.reload_with(&config).await,
+        "rule Edited changed, rule New added, rule Old removed"
+    );
 }
 
 #[tokio::test]

@@ -14,11 +14,16 @@ pub(crate) type Leaves = BTreeMap<String, Value>;
 /// `limits.door.connections_max: 20000 → 5, …`; empty if they are the same.
 pub(crate) fn changes(old: &Leaves, new: &Leaves) -> String {
     let all: BTreeMap<&String, ()> = old.keys().chain(new.keys()).map(|key| (key, ())).collect();
-    let mut lines: Vec<String> = all
+    let lines = all
         .into_keys()
         .filter(|key| old.get(*key) != new.get(*key))
         .map(|key| format!("{key}: {} → {}", shown(key, old.get(key)), shown(key, new.get(key))))
         .collect();
+    shortened(lines)
+}
+
+/// Joins the first changes, and counts the others.
+pub(super) fn shortened(mut lines: Vec<String>) -> String {
     let unreported = lines.len().saturating_sub(CHANGES_MAX);
     lines.truncate(CHANGES_MAX);
     if unreported > 0 {

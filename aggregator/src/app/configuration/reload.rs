@@ -10,7 +10,7 @@
 //!
 //! The outcome is also written to the audit log, key by key.
 
-use super::diff::{Leaves, changes, leaves};
+use super::diff::changes;
 use super::{ConfigSource, configure, file_problems, made, reload_events};
 use crate::app::listeners::advertised::Advertised;
 use crate::app::listeners::certificate::Certificate;
@@ -117,7 +117,7 @@ impl Reload {
                     // Before any await, so that the status shows the new revision together with its outcome.
                     self.report(taken.clone());
                     let is_other = self.certificate.fingerprint() != fingerprint;
-                    self.note(self.detail(&before.leaves, is_other, &taken)).await;
+                    self.note(self.detail(&before, is_other, &taken)).await;
                     self.notifier.notify(&[State::Ready]);
                 }
             }
@@ -196,20 +196,23 @@ impl Reload {
     /// What changed since `before`, in one line.
     fn detail(
         &self,
-        before: &Leaves,
+        before: &reload_events::Settings,
         is_other: bool,
         taken: &Result<Vec<&'static str>, ReloadFailure>,
     ) -> String {
         match taken {
             Err((what, text)) => format!("failed, keeping previous config: {what}: {text}"),
             Ok(needs_restart) => {
-                let changed = changes(before, &leaves(&self.config));
+                let after = self.settings();
+                let changed = changes(&before.leaves, &after.leaves);
+                let rules = before.rule_changes(&after);
                 let certificate = if is_other { "new certificate" } else { "" };
                 let later = needs_restart.join(", ");
                 let later = if later.is_empty() { later } else { format!("needs a restart: {later}") };
-                let parts = [changed.as_str(), certificate, &later];
+                let parts = [changed.as_str(), &rules, certificate, &later];
                 let text = parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ");
-                if text.is_empty() { "nothing changed".to_owned() } else { text }
+                // Other parts of rules, dashboards and the files of secrets are not compared.
+                if text.is_empty() { "no key or rule expression changed".to_owned() } else { text }
             }
         }
     }

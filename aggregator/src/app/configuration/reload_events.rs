@@ -1,6 +1,6 @@
 //! The change events of a reload. They name what changed, but no value: viewers can read them.
 
-use super::diff::{Leaves, leaves};
+use super::diff::{Leaves, leaves, shortened};
 use crate::config::AggregatorConfig;
 use quorate_common::model::time::WallTime;
 use quorate_identity::registry::Event;
@@ -30,6 +30,22 @@ impl Settings {
             checks: checks.map(|check| (check.name.clone(), check)).collect(),
             rules: rules.map(|rule| ((rule.name.clone(), rule.id.clone()), rule.text.clone())).collect(),
         }
+    }
+
+    /// For the audit log: the rules that `new` adds, removes or gives another expression. Empty if there are none.
+    pub(super) fn rule_changes(&self, new: &Settings) -> String {
+        let mut lines = Vec::new();
+        for key @ (name, _) in changed(&self.rules, &new.rules) {
+            let change = if !self.rules.contains_key(key) {
+                "added"
+            } else if !new.rules.contains_key(key) {
+                "removed"
+            } else {
+                "changed"
+            };
+            lines.push(format!("rule {name} {change}"));
+        }
+        shortened(lines)
     }
 
     /// One event for the reload that led to `new`, and one for each check and rule that it changed.
