@@ -195,7 +195,10 @@ async fn samples_are_attributed_to_authenticated_agent() {
         let request = v1::QueryLatestRequest { selector: selector.into(), limit: 0 };
         cluster.query_service().query_latest(request).await.unwrap().into_inner().series
     };
-    assert_eq!(query(r#"{node="n2"}"#).await, [], "nothing of it is n2's");
+    // The aggregator records series of its own about n2.
+    for selector in [r#"forged{node="n2"}"#, r#"forged{instance="n2"}"#] {
+        assert_eq!(query(selector).await, [], "nothing of it is n2's");
+    }
     let series = query(r#"{node="n1",__name__="forged"}"#).await;
     let labels: Vec<String> =
         series[0].labels.iter().map(|label| format!("{}={}", label.name, label.value)).collect();
