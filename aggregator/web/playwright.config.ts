@@ -7,7 +7,9 @@ globalThis.navigator ??= { languages: ["en"] } as unknown as Navigator;
 
 export default defineConfig({
   projects: [
-    { name: "tests", testDir: "tests" },
+    // The longest file starts first, so that both workers finish together.
+    { name: "long-tests", testDir: "tests", testMatch: "stops.spec.ts" },
+    { name: "tests", testDir: "tests", testIgnore: "stops.spec.ts" },
     { name: "screenshots", testDir: "tools", testMatch: "screenshots.ts", timeout: 0 },
     { name: "bench", testDir: "tools", testMatch: "bench.ts" },
     { name: "corpus", testDir: "tools", testMatch: "corpus.ts", timeout: 0 },
