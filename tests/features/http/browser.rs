@@ -1,6 +1,7 @@
 //! Drives Debian's headless Chromium through its WebDriver: JSON over HTTP, one call at a time.
 
 use quorate_tests::http::{Answer, ask_within};
+use quorate_tests::launch::reserve;
 use quorate_tests::process::Process;
 use quorate_tests::wait::{WAIT_MAX, until_some};
 use rustix::process::geteuid;
@@ -31,9 +32,10 @@ pub struct Browser {
 impl Browser {
     /// Starts one that keeps its files below `dir`.
     pub async fn start(dir: &Path) -> Browser {
-        // The driver picks a free port itself.
-        let driver =
-            Process::start(dir, "chromedriver", Path::new("chromedriver"), &[OsStr::new("--port=0")]);
+        // With port 0, the driver picks one that is free for IPv6, and fails if it is taken for IPv4.
+        let reserved = reserve("127.0.0.1");
+        let port = format!("--port={}", reserved.local_addr().unwrap().port());
+        let driver = Process::start(dir, "chromedriver", Path::new("chromedriver"), &[OsStr::new(&port)]);
         let address = until_some("the driver listens", async || {
             let text = std::fs::read_to_string(dir.join("chromedriver.out")).unwrap();
             let port = text.split("successfully on port ").nth(1)?.split_once('.')?.0.to_owned();
