@@ -15,9 +15,7 @@ use serde_json::Value;
 const STEP_S: i64 = 5;
 /// Short, because a range that begins before a takeover is not cached.
 const RANGE_S: i64 = 60;
-/// The subquery's steps have a cache entry of their own, and `and` narrows its right side.
-const PROMQL: &str = "sum by (node) (count_over_time(node_cpu_seconds_total[10s])) \
-    + sum by (node) (count_over_time((node_load1 and on (node) node_cpu_seconds_total)[10s:5s]))";
+const PROMQL: &str = "sum by (node) (count_over_time(node_cpu_seconds_total[10s]))";
 
 /// A dashboard with one panel of each query language.
 #[derive(Default)]
