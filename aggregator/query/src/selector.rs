@@ -629,7 +629,8 @@ mod tests {
 
     #[test]
     fn a_replaced_label_moves_to_the_first_free_name() {
-        let (member, series) = (member(), spec(&[("node", "a"), ("exported_node", "b")]));
+        let member = member();
+        let series = spec(&[("node", "a"), ("exported_node", "b")]);
         let selector =
             Selector::parse(r#"{node="n1",exported_node="b",exported_exported_node="a"}"#).unwrap();
         assert!(selector.matches_series(&member, &series));

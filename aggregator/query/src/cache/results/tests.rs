@@ -124,7 +124,10 @@ impl<'a> Reader<'a> {
 
     fn answer(&self, text: &str, grid: Grid, held: &Held) -> Result<(Answer, Notes), Error> {
         let Reader { store, members, cache, resolution, samples_max } = *self;
-        let (query, limits, live) = (Query::parse(text).unwrap(), Limits::default(), Live::default());
+        let query = Query::parse(text).unwrap();
+        let limits = Limits::default();
+        let live = Live::default();
+
         let request = PromqlRequest::new(text, &query, options(grid), resolution, limits);
         let source = CachingSource { stored: TsdbSource { members, store }, members, held, live: &live };
         let budget = &mut Budget::new(limits, &|| None);
@@ -207,14 +210,16 @@ fn skipping_changes_no_value() {
 
 /// Evaluates a query within a limit on the samples that it reads.
 fn within(cache: &ResultCache, store: &Db, text: &str, grid: Grid, samples_max: usize) -> Result<(), Error> {
-    let (members, resolution) = (members(0), RequestedResolution::Samples);
+    let members = members(0);
+    let resolution = RequestedResolution::Samples;
     let reader = Reader { cache: Some(cache), resolution, samples_max, ..Reader::of(store, &members) };
     reader.answer(text, grid, &Held::disabled()).map(drop)
 }
 
 #[test]
 fn cached_samples_change_no_value() {
-    let (cache, held) = (ResultCache::default(), Held::default());
+    let cache = ResultCache::default();
+    let held = Held::default();
     while_changing(4, 86_400, |store, members, grid| {
         let reader = Reader { cache: Some(&cache), ..Reader::of(store, members) };
         for text in QUERIES.into_iter().chain(SKIPPING) {
@@ -227,7 +232,9 @@ fn cached_samples_change_no_value() {
 
 #[test]
 fn written_series_are_streamed_until_requests_repeat() {
-    let (store, members, held) = (filled(Arc::default()), members(0), Held::default());
+    let store = filled(Arc::default());
+    let members = members(0);
+    let held = Held::default();
     for (series, step) in (1..40).flat_map(|series| (250..310).map(move |step| (series, step))) {
         write(&store, series, step * STEP_MS, 1.0);
     }

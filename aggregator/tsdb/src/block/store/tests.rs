@@ -92,7 +92,8 @@ fn the_released_view_of_an_index_has_whole_entries() {
     let (_, blocks) = block_store();
     write(&blocks, 3).unwrap();
     let volume = blocks.all()[0].clone();
-    let (released, entries) = (blocks.entries(&volume).unwrap(), blocks.index(&volume).unwrap().1);
+    let released = blocks.entries(&volume).unwrap();
+    let (_, entries) = blocks.index(&volume).unwrap();
     assert!(!entries.is_empty());
     for entry in &entries {
         let mut found = released.with(entry.node, &entry.series[..1], (entry.first, entry.last));
