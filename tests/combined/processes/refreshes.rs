@@ -15,7 +15,9 @@ use serde_json::Value;
 const STEP_S: i64 = 5;
 /// Short, because a range that begins before a takeover is not cached.
 const RANGE_S: i64 = 60;
-const PROMQL: &str = "sum by (node) (count_over_time(node_cpu_seconds_total[10s]))";
+/// The second term counts the same samples through a subquery.
+const PROMQL: &str = "sum by (node) (count_over_time(node_cpu_seconds_total[10s]) \
+    + sum_over_time(count_over_time(node_cpu_seconds_total[5s])[10s:5s]))";
 
 /// A dashboard with one panel of each query language.
 #[derive(Default)]
