@@ -1,4 +1,4 @@
-# docs/operate/maintenance.md describes these variables.
+# docs/reference/stops.md describes these variables.
 quorate_reboot_node: "{{ quorate_agent_name | default(inventory_hostname, true) }}"
 quorate_reboot_cli: [quorate]
 quorate_reboot_tasks: reboot.yml
