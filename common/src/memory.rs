@@ -47,9 +47,16 @@ fn host_bytes(meminfo: &str) -> Option<u64> {
 }
 
 /// The host's memory by system call. The aggregator's unit hides `/proc/meminfo`.
+#[cfg(target_os = "linux")]
 fn kernel_bytes() -> u64 {
     let system = rustix::system::sysinfo();
     (system.totalram as u64).saturating_mul(system.mem_unit.into())
+}
+
+/// Zero is unknown: only Linux has that call.
+#[cfg(not(target_os = "linux"))]
+fn kernel_bytes() -> u64 {
+    0
 }
 
 #[cfg(test)]

@@ -162,7 +162,14 @@ fn is_for_adm(path: &Path) -> bool {
 }
 
 /// Whether the path exists, on a filesystem with POSIX ACLs.
+#[cfg(target_os = "linux")]
 fn has_acls(path: &Path) -> bool {
     let length = rustix::fs::getxattr(path, "system.posix_acl_access", &mut [0_u8; 0]);
     matches!(length, Ok(_) | Err(rustix::io::Errno::NODATA))
+}
+
+/// The commands that set ACLs are those of Linux.
+#[cfg(not(target_os = "linux"))]
+fn has_acls(_path: &Path) -> bool {
+    false
 }
