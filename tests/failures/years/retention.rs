@@ -43,6 +43,8 @@ fn bound(table: &str) -> Bound {
         "page_incidents" | "page_cases" | "page_letters" => Rows(20),
         "service_state" => Rows(20),
         "nodes" | "heard" | "users" | "revoked_keys" | "clock_jumps" | "sequences" => Rows(5),
+        // One row for each default of a new installation.
+        "enabled_defaults" => Rows(2),
         "ran" | "judged" | "page_mark" | "default_presets" => Rows(1),
         _ => Rows(0),
     }
