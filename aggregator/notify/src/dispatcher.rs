@@ -13,6 +13,7 @@ mod compose;
 mod context;
 mod heartbeat;
 mod holds;
+mod recurrence;
 mod settings;
 mod unstored;
 
@@ -280,6 +281,8 @@ impl Dispatcher {
         self.arrived(&queued, receipt.thread);
         if queued.reports_firing() {
             self.state.record_last_page(&queued.cases, &queued.page.receiver, &queued.page.key);
+        } else if queued.page.kind == Kind::Resolved {
+            self.remind_of_recurrences(&queued, now);
         }
     }
 

@@ -17,6 +17,7 @@ use quorate_alerting::engine::AlertSnapshot;
 use quorate_common::model::alert::{AlertState, Severity};
 use quorate_common::model::time::WallTime;
 use quorate_common::rng::SeededRng;
+use quorate_promql::LabelSet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -48,6 +49,8 @@ pub(super) struct World {
     attempts: Vec<(u64, Page, Option<Answer>)>,
     /// The alerts that receivers have accepted, with the keys of the notifications that were not for a fallback.
     delivered: BTreeMap<Delivery, BTreeSet<Arc<str>>>,
+    /// The alerts of which a receiver last heard that they had resolved.
+    resolved: BTreeSet<(Arc<str>, LabelSet)>,
     /// When the last restore was, after which notifications may be repeated.
     restored: WallTime,
     /// The node that was just removed while it was in maintenance.
@@ -67,6 +70,7 @@ impl World {
             pager: Dispatcher::new(StoredNotifyState::default(), Arc::default(), at(0)),
             attempts: Vec::new(),
             delivered: BTreeMap::new(),
+            resolved: BTreeSet::new(),
             restored: WallTime(0),
             forgotten: None,
             violation: None,
@@ -234,6 +238,10 @@ impl World {
             Answer::Rejects => return Err(DeliveryError::permanent("404")),
             Answer::Accepts => {}
         }
+        if page.kind == Kind::Resolved {
+            let ended = page.alerts.iter().filter(|alert| alert.resolved.is_some());
+            self.resolved.extend(ended.map(|alert| (page.receiver.clone(), alert.labels.clone())));
+        }
         if !matches!(page.kind, Kind::Firing | Kind::Reminder) {
             return Ok(Receipt::default());
         }
@@ -244,8 +252,9 @@ impl World {
             let delivery = (page.receiver.clone(), alert.id.clone(), alert.fired, alert.severity);
             let is_self_alert = self_alerts::about(alert).is_some() && alert.since > self.restored;
             let keys = self.delivered.entry(delivery).or_default();
+            let is_news = self.resolved.remove(&(page.receiver.clone(), alert.labels.clone()));
 
-            is_repeat &= is_self_alert && !keys.is_empty() && !keys.contains(&page.key);
+            is_repeat &= is_self_alert && !is_news && !keys.is_empty() && !keys.contains(&page.key);
             if page.instead_of.is_none() {
                 keys.insert(page.key.clone());
             }
