@@ -57,6 +57,8 @@ struct Tracker<'a> {
     was_muted: bool,
     may_have_recovered: bool,
     has_recovered: bool,
+    /// The last resolution arrived after a later firing, so a reminder may correct it.
+    has_late_resolution: bool,
     /// The open alert has paged for a second failure, so the next one may wait until the flapping ends.
     was_repeated: bool,
     /// The time and probable cause of a page, until its follow-up arrives.
@@ -284,6 +286,7 @@ impl<'a> Tracker<'a> {
                 self.awaits_cause = None;
                 return Ok(());
             }
+            "reminder" if self.has_late_resolution && !it.is_acknowledged => self.has_late_resolution = false,
             "reminder" if !self.was_muted || it.is_acknowledged => return Err("needless reminder"),
             "firing" if self.repeats.iter().any(|during| during.contains(&it.at)) => self.repeats.clear(),
             "firing" if !self.may_have_recovered => return Err("duplicate page"),
@@ -301,6 +304,7 @@ impl<'a> Tracker<'a> {
         if !it.is_firing {
             self.open.remove(&*it.id);
             self.resolved = Some(it.at);
+            self.has_late_resolution = !self.open.is_empty();
             let is_early = self.open.is_empty() && self.failing_s > condition.detect_s + SLACK_S;
             return if is_early { Err("resolved during the failure") } else { Ok(()) };
         }

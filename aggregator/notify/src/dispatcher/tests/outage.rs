@@ -209,6 +209,17 @@ fn a_firing_is_repeated_after_the_late_resolution_of_an_undelivered_one() {
     assert_eq!(kinds, [Kind::Firing, Kind::Firing, Kind::Resolved, Kind::Reminder]);
 }
 
+#[test]
+fn an_alert_is_not_repeated_when_its_twin_of_another_severity_resolves() {
+    let mut rig = rig("[[route]]\nname = 'r'\nreceivers = ['a']\ngroup_wait = '0s'\nreminders = []");
+    rig.fire_with("d", Warning, &[("node", "twin")]);
+    rig.fire_with("e", Critical, &[("node", "twin")]);
+    rig.run(20);
+
+    rig.change("e", Change::Resolved);
+    assert_eq!(rig.run(600), ["resolved a twin:critical-"]);
+}
+
 /// The receiver always knows of each outage at its severity, and in the end knows exactly what fires.
 #[test]
 fn random_outages_lose_no_page_and_no_resolution() {
