@@ -47,7 +47,9 @@ def installed(tmp_path_factory):
                 token = re.search(r"quorate-agent enroll --token (\S+)", "\n".join(outputs))[1]
                 command = re.sub(r"--token \S+", f"--token {token}", command)
             outputs.append((node if "quorate-agent" in command else aggregator).output(command))
-        wait_until_up(aggregator, "db-3")
+            # Health is evaluated periodically, so it shows a new node only after the next evaluation.
+            if " enroll " in command:
+                wait_until_up(aggregator, "db-3")
         yield aggregator, node, outputs
 
 
