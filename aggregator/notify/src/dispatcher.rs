@@ -281,9 +281,8 @@ impl Dispatcher {
         self.arrived(&queued, receipt.thread);
         if queued.reports_firing() {
             self.state.record_last_page(&queued.cases, &queued.page.receiver, &queued.page.key);
-        } else if queued.page.kind == Kind::Resolved {
-            self.remind_of_recurrences(&queued, now);
         }
+        self.correct_late_resolution(&queued, now);
     }
 
     fn arrived(&mut self, queued: &QueuedPage, thread: Option<Arc<str>>) {
@@ -309,7 +308,7 @@ impl Dispatcher {
 
     /// A page that was given up or moved to the fallback may still have arrived. Its receiver must then get the
     /// resolved notification, for every key that the page may have opened.
-    fn abandoned(&mut self, queued: &QueuedPage) {
+    fn abandoned(&mut self, queued: &QueuedPage, now: WallTime) {
         if !queued.may_have_arrived {
             return;
         }
@@ -319,6 +318,15 @@ impl Dispatcher {
             self.arrived(queued, thread);
         } else {
             self.record_receiver_state(queued, thread.as_ref());
+        }
+        self.correct_late_resolution(queued, now);
+    }
+
+    /// Ends the alerts of a resolution that is not sent again, as its delivery would.
+    fn give_up_resolution(&mut self, queued: &QueuedPage, now: WallTime) {
+        self.arrived(queued, None);
+        if queued.may_have_arrived {
+            self.correct_late_resolution(queued, now);
         }
     }
 
@@ -338,9 +346,11 @@ impl Dispatcher {
 
         match fate {
             Some(FailureOutcome::Dead(queued)) if queued.page.kind == Kind::Resolved => {
-                self.arrived(&queued, None)
+                self.give_up_resolution(&queued, now)
             }
-            Some(FailureOutcome::Moved(queued) | FailureOutcome::Dead(queued)) => self.abandoned(&queued),
+            Some(FailureOutcome::Moved(queued) | FailureOutcome::Dead(queued)) => {
+                self.abandoned(&queued, now)
+            }
             Some(FailureOutcome::Waits) | None => {}
         }
     }
@@ -353,7 +363,7 @@ impl Dispatcher {
             let queue = self.outbox.queues().get(&queued.page.receiver);
             let error = queue.map(|queue| queue.error.clone()).unwrap_or_default();
             self.trail.page(&queued, (DeliveryEvent::Moved, &error), now);
-            self.abandoned(&queued);
+            self.abandoned(&queued, now);
         }
     }
 

@@ -111,7 +111,7 @@ impl Dispatcher {
         for number in unwanted.map(|(number, _)| *number).collect::<Vec<_>>() {
             let Some(queued) = self.outbox.letters.remove(&number) else { continue };
             self.trail.page(&queued, (DeliveryEvent::Dropped, "`send_resolved` is false"), now);
-            self.arrived(&queued, None);
+            self.give_up_resolution(&queued, now);
         }
     }
 

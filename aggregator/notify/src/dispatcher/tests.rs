@@ -6,6 +6,7 @@ mod holds;
 mod join;
 mod model;
 mod outage;
+mod recurrence;
 mod rig;
 mod rise;
 mod stored_routes;

@@ -30,10 +30,8 @@ impl Dispatcher {
         let mut ended = self.clone();
         for (number, queued) in self.outbox.waiting().filter(|(_, queued)| queued.reports_firing()) {
             let is_in_flight = self.outbox.in_flight().any(|flying| flying == *number);
-            ended.abandoned(&QueuedPage {
-                may_have_arrived: queued.may_have_arrived || is_in_flight,
-                ..queued.clone()
-            });
+            let may_have_arrived = queued.may_have_arrived || is_in_flight;
+            ended.abandoned(&QueuedPage { may_have_arrived, ..queued.clone() }, UNDATED);
         }
 
         let mut pages = Grouped::default();

@@ -159,6 +159,11 @@ impl Oracle {
         self.contents.insert(place, reported);
         for alert in page.alerts.iter().filter(|_| page.instead_of.is_none()) {
             let Some((firing, moment)) = firing(alert).zip(moment(page, alert)) else { continue };
+            // An acknowledgement is repeated after the late resolution of an earlier firing.
+            if page.kind == Kind::Acknowledged && self.is_recurrence(firing) {
+                continue;
+            }
+
             let transition = (page.receiver.clone(), firing, page.kind, moment);
             let key = self.keys.entry(transition).or_insert(page.key.clone());
             if *key != page.key {
@@ -166,6 +171,10 @@ impl Oracle {
             }
         }
         Ok(())
+    }
+
+    fn is_recurrence(&self, (alert, fired): Firing) -> bool {
+        self.known.keys().any(|(_, (other, earlier))| *other == alert && *earlier < fired)
     }
 
     /// Whether all these receivers, or their fallbacks, know of the firing.

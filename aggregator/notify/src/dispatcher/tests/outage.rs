@@ -177,49 +177,6 @@ fn returning_host_keeps_its_incident_open_for_its_services() {
     }
 }
 
-#[test]
-fn a_critical_firing_that_overtakes_its_old_resolution_is_repeated() {
-    let mut rig = rig(&format!("{ROUTE}group_wait = '0s'\nreminders = []"));
-    fire(&mut rig, "d", Warning);
-    assert_eq!(rig.run(20), ["firing a d:warning"]);
-
-    rig.failing.insert("a", (Class::Retry { after: None }, false));
-    rig.change("d", Change::Resolved);
-    assert_eq!(rig.run(20), NONE);
-    fire(&mut rig, "d", Critical);
-    assert_eq!(rig.run(20), NONE);
-
-    rig.failing.clear();
-    let kinds = Vec::from_iter(rig.pages(600).iter().map(|page| page.kind));
-    assert_eq!(kinds, [Kind::Firing, Kind::Resolved, Kind::Reminder]);
-}
-
-#[test]
-fn a_firing_is_repeated_after_the_late_resolution_of_an_undelivered_one() {
-    let mut rig = rig(&format!("{ROUTE}group_wait = '0s'\nreminders = []"));
-    rig.failing.insert("a", (Class::Retry { after: None }, false));
-    fire(&mut rig, "d", High);
-    rig.run(20);
-    rig.change("d", Change::Resolved);
-    rig.run(20);
-
-    rig.failing.clear();
-    fire(&mut rig, "d", High);
-    let kinds = Vec::from_iter(rig.pages(600).iter().map(|page| page.kind));
-    assert_eq!(kinds, [Kind::Firing, Kind::Firing, Kind::Resolved, Kind::Reminder]);
-}
-
-#[test]
-fn an_alert_is_not_repeated_when_its_twin_of_another_severity_resolves() {
-    let mut rig = rig("[[route]]\nname = 'r'\nreceivers = ['a']\ngroup_wait = '0s'\nreminders = []");
-    rig.fire_with("d", Warning, &[("node", "twin")]);
-    rig.fire_with("e", Critical, &[("node", "twin")]);
-    rig.run(20);
-
-    rig.change("e", Change::Resolved);
-    assert_eq!(rig.run(600), ["resolved a twin:critical-"]);
-}
-
 /// The receiver always knows of each outage at its severity, and in the end knows exactly what fires.
 #[test]
 fn random_outages_lose_no_page_and_no_resolution() {

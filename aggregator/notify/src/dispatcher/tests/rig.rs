@@ -6,7 +6,7 @@ use crate::dispatcher::{Dispatcher, StoredNotifyState};
 use crate::hold::Hold;
 use crate::incidents::AlertContext;
 use crate::mute::MuteInputs;
-use crate::page::Page;
+use crate::page::{Kind, Page};
 use crate::receiver::{Class, DeliveryError, Receipt, pagerduty};
 use crate::routing::{Protocol, RoutingConfig};
 use crate::test_util::terms;
@@ -34,6 +34,8 @@ pub(crate) struct Rig {
     pub restarts: bool,
     /// Failing receivers, and whether their pages arrive anyway.
     pub failing: BTreeMap<&'static str, (Class, bool)>,
+    /// Pages of this kind fail and are retried, while others arrive.
+    pub delayed: Option<Kind>,
     /// All events that reached PagerDuty.
     pub events: Vec<Value>,
 }
@@ -58,6 +60,7 @@ impl Rig {
             holds: Vec::new(),
             restarts: true,
             failing: BTreeMap::new(),
+            delayed: None,
             events: Vec::new(),
         }
     }
@@ -73,7 +76,7 @@ impl Rig {
     }
 
     pub(crate) fn fire_with(&mut self, node: &str, severity: Severity, labels: &[(&str, &str)]) {
-        let mut alert = Alert { severity, ..alert(node) };
+        let mut alert = Alert { severity, fired: Some(at(self.second)), ..alert(node) };
         alert.labels.set("severity", severity.as_str());
         labels.iter().for_each(|(name, value)| alert.labels.set(name, value));
         self.alerts.insert(node.to_owned(), alert);
@@ -165,7 +168,12 @@ impl Rig {
     }
 
     fn deliver(&mut self, page: &Page) -> Result<Receipt, DeliveryError> {
-        let (failure, mut receipt) = (self.failing.get(&*page.receiver).copied(), Receipt::default());
+        let mut failure = self.failing.get(&*page.receiver).copied();
+        if self.delayed == Some(page.kind) {
+            failure = Some((Class::Retry { after: None }, false));
+        }
+
+        let mut receipt = Receipt::default();
         if self.terms.protocol(&page.receiver) == Protocol::PagerDuty
             && failure.is_none_or(|(_, arrives)| arrives)
         {
