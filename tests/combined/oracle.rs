@@ -57,7 +57,7 @@ struct Tracker<'a> {
     was_muted: bool,
     may_have_recovered: bool,
     has_recovered: bool,
-    /// The last resolution arrived after a later firing, so a reminder may correct it.
+    /// The last resolution may have arrived after a later firing, so a reminder may correct it.
     has_late_resolution: bool,
     /// The open alert has paged for a second failure, so the next one may wait until the flapping ends.
     was_repeated: bool,
@@ -281,12 +281,12 @@ impl<'a> Tracker<'a> {
         }
         match &*it.kind {
             _ if !is_repeat => {}
+            "reminder" if self.has_late_resolution && !it.is_acknowledged => self.has_late_resolution = false,
             _ if self.muted_s > SLACK_S => return Err("repeated page while muted"),
             "reminder" if is_awaited && !it.cause.is_empty() && !it.is_acknowledged => {
                 self.awaits_cause = None;
                 return Ok(());
             }
-            "reminder" if self.has_late_resolution && !it.is_acknowledged => self.has_late_resolution = false,
             "reminder" if !self.was_muted || it.is_acknowledged => return Err("needless reminder"),
             "firing" if self.repeats.iter().any(|during| during.contains(&it.at)) => self.repeats.clear(),
             "firing" if !self.may_have_recovered => return Err("duplicate page"),
@@ -304,7 +304,7 @@ impl<'a> Tracker<'a> {
         if !it.is_firing {
             self.open.remove(&*it.id);
             self.resolved = Some(it.at);
-            self.has_late_resolution = !self.open.is_empty();
+            self.has_late_resolution = !self.open.is_empty() || self.failing_s > 0;
             let is_early = self.open.is_empty() && self.failing_s > condition.detect_s + SLACK_S;
             return if is_early { Err("resolved during the failure") } else { Ok(()) };
         }

@@ -60,7 +60,7 @@ impl Dispatcher {
     }
 
     /// The queued notifications of cases that their receivers do not know yet.
-    fn first_notifications(&self) -> QueuedIncidents<'_> {
+    pub(super) fn first_notifications(&self) -> QueuedIncidents<'_> {
         let mut pending = QueuedIncidents::new();
         for (_, queued) in self.outbox.waiting().filter(|(_, queued)| queued.reports_firing()) {
             let Page { receiver, incident, .. } = &queued.page;

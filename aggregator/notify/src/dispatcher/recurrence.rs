@@ -17,29 +17,34 @@ use std::sync::Arc;
 type Ended<'a> = BTreeMap<&'a str, BTreeMap<LabelSet, Vec<&'a Alert>>>;
 
 impl Dispatcher {
-    /// Takes a page that arrived, or may have. If it is a resolution, repeats each alert in it that its receiver knows
-    /// to have fired again.
+    /// Takes a page that arrived, or may have. If it is a resolution, repeats each alert in it that its receiver may
+    /// know to have fired again. A mute holds back neither the resolution nor its correction.
     pub(super) fn correct_late_resolution(&mut self, arrived: &QueuedPage, now: WallTime) {
         if arrived.page.kind != Kind::Resolved {
             return;
         }
+        let recurrences = self.recurrences(arrived);
+        if recurrences.is_empty() {
+            return;
+        }
 
         let receiver = &arrived.page.receiver;
-        let ended = self.ended_by(arrived);
         let coming = self.unsent_states(receiver);
+        let pending = self.first_notifications();
         let mut corrections: BTreeMap<Kind, Grouped> = BTreeMap::new();
-        for (key, case) in self.state.cases.all() {
-            let Some(delivery) = case.told.get(receiver) else { continue };
-            if case.is_over() || !has_recurred(&case.alert, &ended) {
-                continue;
-            }
+        for (key, case) in recurrences {
+            let incident = match case.told.get(receiver) {
+                Some(delivery) => Some(&delivery.incident),
+                // The acknowledgement follows the first notification in any case.
+                None if case.is_acked() => None,
+                None => pending.get(key).and_then(|incidents| incidents.get(receiver).copied()),
+            };
+            let Some(incident) = incident else { continue };
 
-            // A rise and the end of a mute send their own pages.
             let kind = repetition(case);
-            if case.has_risen() || self.state.muted.contains_key(key) || coming.contains(&(key, kind)) {
-                continue;
+            if !coming.contains(&(key, kind)) {
+                corrections.entry(kind).or_default().add(receiver, incident, key);
             }
-            corrections.entry(kind).or_default().add(receiver, &delivery.incident, key);
         }
 
         for draft in corrections.into_iter().flat_map(|(kind, pages)| pages.drafts(kind, 0)) {
@@ -50,13 +55,16 @@ impl Dispatcher {
         }
     }
 
-    fn ended_by(&self, resolution: &QueuedPage) -> Ended<'_> {
+    /// The unresolved cases that are later firings of the alerts in a resolution.
+    fn recurrences(&self, resolution: &QueuedPage) -> Vec<(&Arc<str>, &RoutedAlert)> {
         let mut ended = Ended::new();
         for case in resolution.cases.iter().filter_map(|key| self.state.cases.get(key)) {
             let alert = &*case.alert;
             ended.entry(&alert.rule).or_default().entry(identity(alert)).or_default().push(alert);
         }
-        ended
+
+        let unresolved = self.state.cases.all().iter().filter(|(_, case)| !case.is_over());
+        unresolved.filter(|(_, case)| has_recurred(&case.alert, &ended)).collect()
     }
 
     /// The cases of the pages that cannot have reached this receiver yet, each with the [`repetition`] that its page

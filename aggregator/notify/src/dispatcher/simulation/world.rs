@@ -17,7 +17,7 @@ use quorate_alerting::{Alert, Change, Transition};
 use quorate_common::model::alert::{AlertState, Severity};
 use quorate_common::model::time::WallTime;
 use quorate_common::rng::{Rng, SeededRng};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 
 const TERMS: &str = "
@@ -118,6 +118,8 @@ pub(crate) struct World {
     behaviours: BTreeMap<Arc<str>, ReceiverBehaviour>,
     flights: Vec<Flight>,
     oracle: Oracle,
+    /// The firings whose resolution waited in the last round.
+    resolving: BTreeSet<Firing>,
     /// Escalation steps taken: the time, by firing and step.
     steps: BTreeMap<(Firing, u32), i64>,
     /// Expected escalation steps.
@@ -150,6 +152,7 @@ impl World {
             behaviours: OURS.receivers.keys().map(|name| (name.clone(), ReceiverBehaviour::Good)).collect(),
             flights: Vec::new(),
             oracle: Oracle::default(),
+            resolving: BTreeSet::new(),
             steps: BTreeMap::new(),
             expected: BTreeMap::new(),
             met: SimulatedEvents::default(),

@@ -90,13 +90,31 @@ fn the_fallback_gets_the_correction_while_the_receiver_is_away() {
 }
 
 #[test]
-fn a_muted_alert_is_repeated_when_its_silence_ends() {
+fn a_silence_does_not_hold_back_the_correction() {
     let mut rig = overtaken(ROUTE);
     rig.quiet.silences = vec![silence("x", rig.second)].into();
-    assert_eq!(catch_up(&mut rig), [Kind::Resolved]);
 
-    rig.quiet.silences = Vec::new().into();
-    assert_eq!(catch_up(&mut rig), [Kind::Reminder]);
+    assert_eq!(catch_up(&mut rig), [Kind::Resolved, Kind::Reminder]);
+}
+
+/// A receiver that got the first attempt may discard the retry as a duplicate.
+#[test]
+fn a_firing_that_timed_out_before_the_resolution_is_repeated_under_a_new_key() {
+    let mut rig = Rig::new(ROUTE);
+    rig.restarts = false;
+    rig.fire_with("old", Warning, &[("node", "x")]);
+    rig.run(20);
+
+    rig.failing.insert("e", (RETRY, true));
+    rig.change("old", Change::Resolved);
+    rig.run(1);
+    rig.fire_with("new", High, &[("node", "x")]);
+    rig.run(20);
+
+    rig.failing.clear();
+    rig.delayed = Some(Kind::Firing);
+    assert_eq!(rig.run(120), ["resolved e x:warning-"]);
+    assert_eq!(catch_up(&mut rig), [Kind::Firing, Kind::Reminder]);
 }
 
 #[test]

@@ -34,13 +34,18 @@ impl World {
     pub(super) fn watch(&mut self) -> Result<(), String> {
         let (_, outbox) = self.pager.parts();
         let pages = outbox.waiting().map(|(_, queued)| &queued.page);
+        let resolving = pages.clone().filter(|page| page.kind == Kind::Resolved).flat_map(firings).collect();
+        let overtaken = std::mem::replace(&mut self.resolving, resolving);
+
         let fresh: Vec<Page> = pages.filter(|page| page.at == at(self.now)).cloned().collect();
         for page in fresh {
             for (number, fired) in firings(&page) {
                 if page.kind == Kind::Escalation {
                     self.steps.insert(((number, fired), page.step), self.now);
                 }
-                if page.kind != Kind::Resolved && self.is_silenced(number, self.now) {
+                let is_correction = matches!(page.kind, Kind::Reminder | Kind::Acknowledged)
+                    && overtaken.iter().any(|(other, _)| *other == number);
+                if page.kind != Kind::Resolved && !is_correction && self.is_silenced(number, self.now) {
                     return Err(format!("notified while silenced: {page:?}"));
                 }
                 let is_again = matches!(page.kind, Kind::Reminder | Kind::Escalation);
