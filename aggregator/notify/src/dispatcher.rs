@@ -209,10 +209,14 @@ impl Dispatcher {
     }
 
     fn add(&mut self, queued: QueuedPage) {
-        let most = self.terms.receivers.get(&queued.page.receiver).map(|one| one.pages_per_minute_max);
         // PagerDuty treats one key as one problem, so another incident folded under it would never ring.
         let is_keyed = self.terms.protocol(&queued.page.receiver) == Protocol::PagerDuty;
         let folding = if is_keyed { Folding::WithinIncident } else { Folding::AcrossIncidents };
+        self.enqueue(queued, folding);
+    }
+
+    fn enqueue(&mut self, queued: QueuedPage, folding: Folding) {
+        let most = self.terms.receivers.get(&queued.page.receiver).map(|one| one.pages_per_minute_max);
         let page = self.outbox.enqueue(queued.clone(), most.unwrap_or(usize::MAX), folding);
         self.trail.record_queued(&queued, &page);
     }

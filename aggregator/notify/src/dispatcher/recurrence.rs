@@ -5,8 +5,9 @@
 
 use super::Dispatcher;
 use crate::incidents::{Grouped, RoutedAlert, digest};
-use crate::outbox::QueuedPage;
+use crate::outbox::{Folding, QueuedPage};
 use crate::page::Kind;
+use crate::routing::Protocol;
 use quorate_alerting::Alert;
 use quorate_common::model::time::WallTime;
 use quorate_promql::LabelSet;
@@ -20,15 +21,17 @@ impl Dispatcher {
     /// Takes a page that arrived, or may have. If it is a resolution, repeats each alert in it that its receiver may
     /// know to have fired again. A mute holds back neither the resolution nor its correction.
     pub(super) fn correct_late_resolution(&mut self, arrived: &QueuedPage, now: WallTime) {
-        if arrived.page.kind != Kind::Resolved {
+        let receiver = &arrived.page.receiver;
+        // PagerDuty resolves only the keys of one incident, whose pages stay in order.
+        if arrived.page.kind != Kind::Resolved || self.terms.protocol(receiver) == Protocol::PagerDuty {
             return;
         }
+
         let recurrences = self.recurrences(arrived);
         if recurrences.is_empty() {
             return;
         }
 
-        let receiver = &arrived.page.receiver;
         let coming = self.unsent_states(receiver);
         let pending = self.first_notifications();
         let mut corrections: BTreeMap<Kind, Grouped> = BTreeMap::new();
@@ -51,7 +54,8 @@ impl Dispatcher {
             let mut correction = self.write(draft, now);
             // Each late resolution needs its own correction.
             correction.page.key = digest([&*correction.page.key, &*arrived.page.key]);
-            self.add(correction);
+            // Folded into another incident, it could overtake the first notification.
+            self.enqueue(correction, Folding::WithinIncident);
         }
     }
 

@@ -47,6 +47,16 @@ fn a_reminder_follows_a_late_resolution() {
 }
 
 #[test]
+fn pagerduty_needs_no_correction_because_the_keys_differ() {
+    let mut rig = overtaken(&format!("{ROUTE}pagerduty.routing_key_file = 'key'"));
+    assert_eq!(catch_up(&mut rig), [Kind::Resolved]);
+
+    let [old, new, end] = &rig.events[..] else { panic!("{:?}", rig.events) };
+    assert_eq!(end["dedup_key"], old["dedup_key"]);
+    assert_ne!(end["dedup_key"], new["dedup_key"]);
+}
+
+#[test]
 fn an_acknowledgement_is_repeated_after_a_late_resolution() {
     let mut rig = overtaken(ROUTE);
     rig.change("new", Change::Acknowledged);
