@@ -2,7 +2,7 @@
 
 import random
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from .rig import Client, Trial
@@ -31,8 +31,18 @@ class Round(NamedTuple):
     stopping: list[str]
 
 
-def seeded_stops(trial: Trial, client: Client, members: Sequence[str], repair: str = "") -> None:
-    """Plays rounds until `--stops` or `--minutes` is reached. `repair` runs on a host after its units have started."""
+def seeded_stops(
+    trial: Trial,
+    client: Client,
+    members: Sequence[str],
+    repair: str = "",
+    rejoin: Callable[[Trial], None] | None = None,
+) -> None:
+    """Plays rounds until `--stops` or `--minutes` is reached.
+
+    `repair` runs on a host after its units have started. `rejoin` runs after a round, and returns once the servers
+    themselves say that all are in the cluster.
+    """
     deadline = time.monotonic() + 60 * trial.options.minutes
     trial.result.counts = {"stops": 0, "refusals": 0, "false_safe": 0} | trial.result.counts
     settle(trial, client, members)
@@ -40,6 +50,8 @@ def seeded_stops(trial: Trial, client: Client, members: Sequence[str], repair: s
     for round_ in draw_rounds(trial, members):
         trial.note(str(round_))
         play(trial, client, round_, repair)
+        if rejoin:
+            rejoin(trial)
         settle(trial, client, members)
 
         if trial.result.counts["stops"] >= trial.options.stops or time.monotonic() > deadline:

@@ -23,4 +23,18 @@ def ceph(trial: Trial) -> None:
     trial.expect_refusal("ok-to-stop node-1", {"ceph-mon*": "unknown", "ceph-osd*": "unknown"})
     add_gate(trial, NODES, "Ceph")
     trial.expect_safe("ok-to-stop node-1", {"ceph-mon*": "covered", "ceph-osd*": "covered"})
-    seeded_stops(trial, WRITER, NODES)
+    seeded_stops(trial, WRITER, NODES, rejoin=rejoin_monitors)
+
+
+def rejoin_monitors(trial: Trial) -> None:
+    """Monitors can take a restarted peer's connections for stale, until its sequence number passes the old one.
+
+    That can last minutes, in which Ceph rightly refuses their stops. Only a restart makes them forget the number.
+    """
+    if not any(trial.error_of(node, "wait_for_ceph_mon 30", 60) for node in NODES):
+        return
+
+    trial.run("stop all monitors", dict.fromkeys(NODES, "systemctl stop ceph-mon@$HOSTNAME"))
+    for node in NODES:
+        trial.start_units(node)
+    trial.run("rejoin", dict.fromkeys(NODES, "wait_for_ceph_mon 60"))
