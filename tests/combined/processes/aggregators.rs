@@ -1,7 +1,7 @@
 //! One aggregator on SQLite, or a pair on PostgreSQL, and the CLI that knows their addresses.
 
 use super::database::{Database, Links};
-use super::disk::Disk;
+use super::disk::{AGGREGATOR_MIB, Disk};
 use crate::scenario::Setup;
 use quorate_common::atomic_file;
 use quorate_tests::Programs;
@@ -173,7 +173,7 @@ impl Host {
         std::fs::create_dir(dir).unwrap();
         Host {
             running: None,
-            disk: Disk::new(&dir.join("aggregator")),
+            disk: Disk::new(&dir.join("aggregator"), AGGREGATOR_MIB),
             dir: dir.into(),
             ports: [LOOPBACK; 3].map(reserve),
             links: None,

@@ -5,7 +5,9 @@ use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 
-const OPTIONS: &str = "size=96m,mode=700";
+pub const AGENT_MIB: u32 = 96;
+/// With less than about 80 MiB free, the copies of the databases fail, and `StateDamaged` rightly fires.
+pub const AGGREGATOR_MIB: u32 = 256;
 
 pub struct Disk {
     volume: Volume,
@@ -16,13 +18,13 @@ pub struct Disk {
 
 impl Disk {
     /// Makes `state` a link to a directory on a new file system.
-    pub fn new(state: &Path) -> Disk {
-        let volume = Volume::tmpfs(OPTIONS).unwrap();
+    pub fn new(state: &Path, size_mib: u32) -> Disk {
+        let volume = Volume::tmpfs(&format!("size={size_mib}m,mode=700")).unwrap();
         std::os::unix::fs::symlink(volume.state(), state).unwrap();
         Disk { volume, filler: None, was_filled: false }
     }
 
-    /// Makes room for a restore and for the copies of the databases.
+    /// Makes room for a restore.
     pub fn grow(&self) {
         let mut mount = std::process::Command::new("mount");
         assert!(mount.args(["-o", "remount,size=1g"]).arg(self.volume.place()).status().unwrap().success());

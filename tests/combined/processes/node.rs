@@ -3,7 +3,7 @@
 //! The log has 12-hour times in a distant zone and is rotated under an unrelated name, so its rule fires only if the agent
 //! reads both correctly.
 
-use super::disk::Disk;
+use super::disk::{AGENT_MIB, Disk};
 use crate::configuration::{ERROR_LINE, LOG_JOB, problem};
 use quorate_common::atomic_file;
 use quorate_common::clock::{Clock, SystemClock};
@@ -52,7 +52,7 @@ impl Node {
         let is_busy = Arc::<AtomicBool>::default();
         tokio::spawn(count_cpu_time(File::create(procfs.join("stat")).unwrap(), is_busy.clone()));
         let log = File::options().append(true).create(true).open(log).unwrap();
-        let disk = Disk::new(&dir.join("state"));
+        let disk = Disk::new(&dir.join("state"), AGENT_MIB);
         Node {
             logs_errors: false,
             has_finding: false,
