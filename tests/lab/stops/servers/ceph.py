@@ -1,11 +1,16 @@
 """Ceph on three hosts, each with a monitor and an OSD. Writes need two of each."""
 
+from functools import partial
+
+from tests.lab.tools import wait_for
+
 from ..cases import NODES, case
 from ..guide import add_gate
 from ..rig import Client, Trial
 from ..seeded import seeded_stops
 
 WRITER = Client("ceph_write")
+IN_QUORUM = """ceph daemon mon.$HOSTNAME mon_status | grep -E '"state": "(leader|peon)"'"""
 
 
 @case
@@ -31,10 +36,16 @@ def rejoin_monitors(trial: Trial) -> None:
 
     That can last minutes, in which Ceph rightly refuses their stops. Only a restart makes them forget the number.
     """
-    if not any(trial.error_of(node, "wait_for_ceph_mon 30", 60) for node in NODES):
-        return
+    try:
+        wait_for_monitors(trial, 30)
+    except AssertionError as error:
+        trial.note(str(error))
+        trial.run("stop all monitors", dict.fromkeys(NODES, "systemctl stop ceph-mon@$HOSTNAME"))
+        for node in NODES:
+            trial.start_units(node)
+        wait_for_monitors(trial, 60)
 
-    trial.run("stop all monitors", dict.fromkeys(NODES, "systemctl stop ceph-mon@$HOSTNAME"))
+
+def wait_for_monitors(trial: Trial, seconds: int) -> None:
     for node in NODES:
-        trial.start_units(node)
-    trial.run("rejoin", dict.fromkeys(NODES, "wait_for_ceph_mon 60"))
+        wait_for(f"the monitor of {node} to join the quorum", partial(trial.shell, node, IN_QUORUM), seconds)

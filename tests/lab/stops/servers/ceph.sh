@@ -34,16 +34,6 @@ start_ceph_mon() {
   start_ceph_daemon mon "$HOSTNAME"
 }
 
-# Usage: wait_for_ceph_mon SECONDS
-# Succeeds once this host's monitor is in the quorum.
-wait_for_ceph_mon() {
-  local deadline=$((SECONDS + $1)) in_quorum='"state": "(leader|peon)"'
-  until [[ $(ceph daemon "mon.$HOSTNAME" mon_status 2>&1) =~ $in_quorum ]]; do
-    ((SECONDS < deadline)) || return 1
-    sleep 1
-  done
-}
-
 start_ceph_mgr() {
   local data=/var/lib/ceph/mgr/ceph-$HOSTNAME
   mkdir -p "$data"
